@@ -1,5 +1,7 @@
-/* A row's cells as what CQL sets. A collection whose older cells are deleted is set whole; else its
- * elements are named one by one, added to it, or taken out.
+/* A row's cells as what CQL sets. A collection whose older cells are deleted is replaced: by one
+ * assignment if its elements share a timestamp and a TTL, otherwise by a null followed by one
+ * assignment for each run of elements that do. Without such a deletion its elements are named one
+ * by one, added to it, or taken out.
  *
  * A list's elements have no names in CQL but their places, 0, 1, …: what was read has such places
  * (rows.c); what has the time of its writing is new, and goes to that end of the list where the
@@ -7,6 +9,8 @@
 #include "base/row/cell_path.h"
 #include "base/row/multicell.h"
 #include "node/foreign/foreign_private.h"
+
+#define TICKS_PER_S INT64_C(10000000) /* of base_list_place */
 
 struct assigning {
     struct base_arena *arena;
@@ -23,7 +27,7 @@ struct assigning {
 int32_t nodei_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s)
 {
     int64_t left = expires_s - now_s;
-    return !ttl || left >= ttl - 2 ? ttl : left > 1 ? (int32_t)left : 1;
+    return !ttl || left >= ttl ? ttl : left > 1 ? (int32_t)left : 1;
 }
 
 static int no_memory(const struct assigning *a)
@@ -55,32 +59,6 @@ static struct base_buf *buffer(const struct assigning *a)
     if (buf)
         base_buf_init_in_arena(buf, a->arena, SIZE_MAX / 2);
     return buf;
-}
-
-/* Whole collections: with their deletion first. They live as long as the last of their elements. */
-static int put_whole(struct assigning *a, const struct base_column *column)
-{
-    struct nodei_assignment *out = begin(a, column);
-    struct base_implode whole;
-    struct base_buf *value = buffer(a);
-    if (!value)
-        return no_memory(a);
-    out->ts = a->cell.ts + 1; /* the server deletes what is older, a moment before it sets */
-    out->ttl = -1;
-    int rc = base_implode_begin(&whole, column->type, value, a->err);
-    for (next(a); rc == BASE_OK && a->more > 0 && a->cell.column == column->id; next(a)) {
-        if (a->cell.flags & BASE_CELL_DEAD)
-            continue;
-        int32_t ttl = nodei_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
-        out->ts = a->cell.ts;
-        out->ttl = !ttl || !out->ttl ? 0 : ttl > out->ttl ? ttl : out->ttl;
-        rc = base_implode_add(&whole, &a->cell, a->err);
-    }
-    if (rc == BASE_OK)
-        rc = base_implode_end(&whole, &out->is_null, a->err);
-    out->ttl = out->ttl < 0 ? 0 : out->ttl;
-    out->value = base_slice(value->data + whole.start, value->len - whole.start);
-    return rc;
 }
 
 /* Elements. */
@@ -225,12 +203,78 @@ static int put_element(struct assigning *a, const struct base_column *column)
     case BASE_TYPE_LIST:
         return put_item(a, column);
     case BASE_TYPE_MAP:
-        return put_entry(a, column);
+        return a->cell.flags & BASE_CELL_DEAD ? put_entry(a, column)
+                                              : put_several(a, column, NODEI_APPEND);
     case BASE_TYPE_SET:
         return put_several(a, column, a->cell.flags & BASE_CELL_DEAD ? NODEI_REMOVE : NODEI_APPEND);
     default:
         return put_field(a, column);
     }
+}
+
+/* Replacing a collection. */
+
+static bool has_cell_of(const struct assigning *a, const struct base_column *column)
+{
+    return a->more > 0 && a->cell.column == column->id;
+}
+
+/* Records that this write has put the current list element, so that a later change of the element
+ * is not mistaken for an append. A position in the future says nothing about later appends. */
+static int note_list_element(struct assigning *a, const struct base_column *column)
+{
+    enum place place;
+    int64_t ticks;
+    int rc = place_of(a, column, &place, &ticks);
+    if (rc == BASE_OK && place == PLACE_NEW_LAST && ticks / TICKS_PER_S <= a->now_s)
+        a->ends->appended = ticks;
+    return rc;
+}
+
+/* Consumes the run of live elements that have the timestamp and TTL of `out`, and makes them its
+ * value. List elements keep their order, whatever their paths are. */
+static int collect_run(struct assigning *a, struct nodei_assignment *out)
+{
+    struct base_implode run;
+    struct base_buf *value = buffer(a);
+    int rc = value ? base_implode_begin(&run, out->column->type, value, a->err) : no_memory(a);
+    for (; rc == BASE_OK && goes_on(a, out); next(a)) {
+        rc = base_implode_add(&run, &a->cell, a->err);
+        if (rc == BASE_OK && out->column->type->kind == BASE_TYPE_LIST)
+            rc = note_list_element(a, out->column);
+    }
+    if (rc == BASE_OK)
+        rc = base_implode_end(&run, &out->is_null, a->err);
+    if (rc == BASE_OK && !out->is_null)
+        out->value = base_slice(value->data + run.start, value->len - run.start);
+    return rc;
+}
+
+/* Consumes a complex deletion and the elements that follow it. The server deletes at T - 1 when a
+ * collection is assigned at T, so the first assignment stands for the deletion and includes the
+ * leading elements that were written at T. */
+static int replace_collection(struct assigning *a, const struct base_column *column)
+{
+    const enum base_type_kind kind = column->type->kind;
+    struct nodei_assignment *whole = begin(a, column);
+    whole->ts += whole->ts < INT64_MAX;
+    next(a);
+    if (has_cell_of(a, column) && a->cell.ts == whole->ts)
+        whole->ttl = nodei_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
+    int rc = collect_run(a, whole);
+    while (rc == BASE_OK && has_cell_of(a, column)) {
+        const bool is_dead = (a->cell.flags & BASE_CELL_DEAD) != 0;
+        if (is_dead && kind == BASE_TYPE_LIST) {
+            next(a); /* The server never had this element. */
+        } else if (is_dead || kind == BASE_TYPE_UDT) {
+            rc = put_element(a, column);
+        } else {
+            struct nodei_assignment *run = begin(a, column);
+            run->how = NODEI_APPEND;
+            rc = collect_run(a, run);
+        }
+    }
+    return rc;
 }
 
 /* Counters: a context says how much is added. */
@@ -271,7 +315,7 @@ int nodei_assignments(struct base_arena *arena, const struct base_table *table,
         if (!column)
             return base_err_set(err, BASE_E_STALE, "a column was dropped meanwhile");
         if (a.cell.flags & BASE_CELL_COMPLEX_DELETION) {
-            rc = put_whole(&a, column);
+            rc = replace_collection(&a, column);
         } else if (base_type_is_multicell(column->type)) {
             rc = put_element(&a, column);
         } else if (column->type->kind == BASE_TYPE_COUNTER) {
@@ -308,5 +352,15 @@ void nodei_put_assignment(struct nodei_statement *s, const struct nodei_assignme
         nodei_put_name(s, a->column->name);
     }
     s->counts |= a->column->type->kind == BASE_TYPE_COUNTER;
-    s->is_once |= s->counts || (a->how != NODEI_VALUE && a->column->type->kind == BASE_TYPE_LIST);
+    s->is_once |= !nodei_assignment_is_idempotent(a);
+}
+
+/* The server gives list elements new paths on every write. Even `l = [1]` yields [1, 1] when it is
+ * applied twice with one timestamp, because its deletion covers only older elements. */
+bool nodei_assignment_is_idempotent(const struct nodei_assignment *a)
+{
+    const struct base_type *type = a->column->type;
+    if (type->kind == BASE_TYPE_LIST && base_type_is_multicell(type))
+        return a->how == NODEI_VALUE && a->is_null;
+    return type->kind != BASE_TYPE_COUNTER;
 }

@@ -53,7 +53,7 @@ struct nodei_statement {
     int64_t token;
     bool has_token;
     bool counts;  /* it adds to a counter … */
-    bool is_once; /* … or to a list: twice is not as once */
+    bool is_once; /* … or writes list elements: the statement is not idempotent */
     int rc;       /* the first error stays: NOMEM, LIMIT */
 };
 void nodei_statement_init(struct nodei_statement *s);
@@ -113,7 +113,10 @@ BASE_MUST int nodei_assignments(struct base_arena *arena, const struct base_tabl
                                 struct nodei_list_ends *ends, struct nodei_assignment **out,
                                 size_t *count, struct base_err *err);
 void nodei_put_assignment(struct nodei_statement *s, const struct nodei_assignment *a);
-/* What is left of a TTL that began before this write, as a copied one did. 0: none. */
+/* Returns false if applying the assignment twice differs from applying it once. */
+bool nodei_assignment_is_idempotent(const struct nodei_assignment *a);
+/* Returns the TTL in seconds that makes a cell written at now_s expire at expires_s, between 1 and
+ * `ttl`. Returns 0 if `ttl` is 0. */
 int32_t nodei_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s);
 
 /* connections.c */
@@ -134,6 +137,8 @@ struct nodei_foreign {
     struct driver_cluster cluster;        /* its nodes */
     struct nodei_prepared *prepared[256]; /* by text */
     size_t prepared_count;
+    /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
+    atomic_bool lacks_element_times;
     /* follow.c: */
     pthread_mutex_t follow_mutex;
     struct driver_control control; /* its connection is of `wires` */
@@ -238,8 +243,11 @@ struct nodei_selection {
     size_t count, key_count, cell_count;
     bool statics_only;
 };
+/* Chooses the selection for `cmd`, allocated in `arena`. With cmd->times it includes WRITETIME and
+ * TTL of single-cell columns and, if `element_times` is set, of multi-cell columns. NOMEM. */
 BASE_MUST int nodei_select_columns(struct base_arena *arena, const struct base_table *table,
-                                   const struct base_read *cmd, struct nodei_selection *out);
+                                   const struct base_read *cmd, bool element_times,
+                                   struct nodei_selection *out);
 /* A command may take several SELECTs: this is where the next one begins. */
 struct nodei_select_place {
     size_t slice;            /* 0 again after the last */

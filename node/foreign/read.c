@@ -212,6 +212,25 @@ static struct foreign_pages *pages_new(struct node *node)
     return p;
 }
 
+/* Chooses the selection and requests the first page. Servers before Cassandra 5.0 reject WRITETIME
+ * and TTL of a multi-cell column when the statement is prepared. The read is then repeated without
+ * them, and the elements have BASE_TS_UNKNOWN. */
+static int request_first_page(struct foreign_pages *p, struct base_err *err)
+{
+    const struct nodei_select_place start = p->place;
+    const bool element_times = p->cmd.times && !atomic_load(&p->foreign->lacks_element_times);
+    if (nodei_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) != BASE_OK)
+        return base_err_no_memory(err, "read");
+    int rc = ask_page(&p->pages, err);
+    if (rc != BASE_E_INVALID || !element_times || !err ||
+        !strstr(err->text, "Cannot use selection function"))
+        return rc;
+    atomic_store(&p->foreign->lacks_element_times, true);
+    base_err_clear(err);
+    p->place = start;
+    return request_first_page(p, err);
+}
+
 static int open_pages(struct node_session *session, const struct base_table *table,
                       const struct base_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
@@ -228,8 +247,6 @@ static int open_pages(struct node_session *session, const struct base_table *tab
                                            .keys_max = NODEI_FOREIGN_KEYS_AHEAD};
     p->keys = p->place.keys;
     p->is_long = false;
-    if (nodei_select_columns(&p->arena, table, &p->cmd, &p->selection) != BASE_OK)
-        return base_err_no_memory(err, "read");
     p->rows.table = table;
     p->rows.cmd = &p->cmd;
     p->rows.selection = &p->selection;
@@ -240,7 +257,7 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     if (cmd->row_keys.len &&
         cmd->reversed) /* CQL has no pages for several partitions in an order */
         p->options.page_size = 0;
-    int rc = ask_page(&p->pages, err);
+    int rc = request_first_page(p, err);
     if (rc == BASE_OK)
         nodei_pages_begin(&p->pages, cmd->reversed);
     return rc == BASE_OK ? begin_values(p, &stream->values, err) : rc;

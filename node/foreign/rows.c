@@ -89,23 +89,80 @@ static bool is_in(const struct base_slices *slices, struct base_slice ckey)
     return lo < slices->count && base_slice_compare(slices->ranges[lo].lo, ckey) <= 0;
 }
 
-/* An element a cell. */
-static int put_elements(struct base_row_builder *row, const struct base_column *column,
-                        struct base_slice value, struct base_err *err)
+/* Sets the timestamp and expiry of `cell` from the results of WRITETIME and TTL. An empty result
+ * stands for null: the timestamp is unknown, or the cell does not expire. */
+static void set_times(struct base_cell *cell, struct base_slice writetime, struct base_slice ttl,
+                      int64_t now_s)
+{
+    const int64_t ts = writetime.len == 8 ? (int64_t)base_get_be64(writetime.data) : BASE_TS_NONE;
+    const int32_t left_s = ttl.len == 4 ? (int32_t)base_get_be32(ttl.data) : 0;
+    cell->ts = ts == BASE_TS_NONE ? BASE_TS_UNKNOWN : ts;
+    if (left_s > 0) {
+        cell->ttl = left_s < BASE_TTL_MAX ? left_s : BASE_TTL_MAX;
+        cell->local_s = now_s + cell->ttl;
+        cell->flags = BASE_CELL_EXPIRING;
+    }
+}
+
+/* The result of WRITETIME or TTL of a multi-cell column: a list with one entry for each element of
+ * a collection, or for each field of a UDT, null fields included. */
+struct time_list {
+    struct base_elements entries;
+    uint32_t next; /* index of the next entry */
+};
+
+/* Starts reading `value`, which is NULL if the times were not selected. Returns false if the list
+ * is malformed. */
+static bool open_time_list(struct time_list *list, const struct cql_value *value)
+{
+    static const struct base_type list_type = {.kind = BASE_TYPE_LIST};
+    *list = (struct time_list){0};
+    return !value || value->state != CQL_VALUE_SET ||
+           base_elements_begin(&list->entries, &list_type, value->bytes);
+}
+
+/* Reads the entry at `index`, which must ascend from call to call. *out is empty if the entry is
+ * null or absent. Returns false if the list is malformed. */
+static bool read_time_list(struct time_list *list, uint32_t index, struct base_slice *out)
+{
+    bool is_null;
+    for (; list->next <= index; list->next++) {
+        *out = (struct base_slice){0};
+        if (list->entries.left && !base_elements_next(&list->entries, out, &is_null))
+            return false;
+    }
+    return true;
+}
+
+/* Appends one cell for each element of cells[0]. With item->times, cells[1] and cells[2] hold the
+ * elements' write times and TTLs. */
+static int put_elements(struct base_row_builder *row, const struct nodei_selected *item,
+                        const struct cql_value *cells, int64_t now_s, struct base_err *err)
 {
     static const uint8_t nobody[8];
+    const struct base_column *column = item->column;
+    struct time_list writetimes, ttls;
     struct base_explode it;
     bool end = false;
-    int rc = base_explode_begin(&it, column->type, value, err);
+    if (!open_time_list(&writetimes, item->times ? &cells[1] : NULL) ||
+        !open_time_list(&ttls, item->times ? &cells[2] : NULL))
+        return BASE_E_CORRUPT;
+    int rc = base_explode_begin(&it, column->type, cells[0].bytes, err);
     for (int64_t i = 0; rc == BASE_OK; i++) {
         struct base_uuid place = base_list_place(BASE_LIST_MIDDLE_TICKS + i, nobody);
-        struct base_cell cell = {.column = column->id, .ts = BASE_TS_UNKNOWN};
+        struct base_cell cell = {.column = column->id};
+        struct base_slice writetime = {0}, ttl = {0};
         rc = base_explode_next(&it, column->type->kind == BASE_TYPE_LIST ? &place : NULL, &cell,
                                &end, err);
         if (rc != BASE_OK || end)
             break;
-        if (base_row_put_cell(row, &cell) != BASE_OK)
-            rc = base_err_no_memory(err, "a row");
+        if (!read_time_list(&writetimes, it.index - 1, &writetime) ||
+            !read_time_list(&ttls, it.index - 1, &ttl)) {
+            rc = BASE_E_CORRUPT;
+            break;
+        }
+        set_times(&cell, writetime, ttl, now_s);
+        rc = base_row_put_cell(row, &cell);
     }
     base_explode_fini(&it);
     return rc;
@@ -115,14 +172,8 @@ static int put_elements(struct base_row_builder *row, const struct base_column *
 static int put_timed(struct base_row_builder *row, const struct base_column *column,
                      const struct cql_value *cells, int64_t now_s)
 {
-    struct base_cell cell = {.column = column->id, .ts = BASE_TS_UNKNOWN, .value = cells[0].bytes};
-    if (cells[1].bytes.len == 8)
-        cell.ts = (int64_t)base_get_be64(cells[1].bytes.data);
-    if (cells[2].bytes.len == 4 && (int32_t)base_get_be32(cells[2].bytes.data) > 0) {
-        cell.ttl = (int32_t)base_get_be32(cells[2].bytes.data);
-        cell.local_s = now_s + cell.ttl;
-        cell.flags = BASE_CELL_EXPIRING;
-    }
+    struct base_cell cell = {.column = column->id, .value = cells[0].bytes};
+    set_times(&cell, cells[1].bytes, cells[2].bytes, now_s);
     return base_row_put_cell(row, &cell);
 }
 
@@ -160,7 +211,7 @@ static int put_row(struct nodei_foreign_page *rows, const struct cql_value *cell
         const struct nodei_selected *item = &selection->items[i];
         if (item->column->kind == kind && at->state == CQL_VALUE_SET) {
             if (base_type_is_multicell(item->column->type))
-                rc = put_elements(&row, item->column, at->bytes, err);
+                rc = put_elements(&row, item, at, rows->now_s, err);
             else if (item->column->type->kind == BASE_TYPE_COUNTER)
                 rc = put_counter(rows, &row, item->column, at->bytes);
             else

@@ -17,7 +17,8 @@ static bool is_wanted(const struct base_read *cmd, const struct base_column *col
 }
 
 int nodei_select_columns(struct base_arena *arena, const struct base_table *table,
-                         const struct base_read *cmd, struct nodei_selection *out)
+                         const struct base_read *cmd, bool element_times,
+                         struct nodei_selection *out)
 {
     *out = (struct nodei_selection){
         .items = base_arena_alloc(arena, table->column_count * sizeof *out->items),
@@ -36,7 +37,7 @@ int nodei_select_columns(struct base_arena *arena, const struct base_table *tabl
         if ((!is_static && (column->kind != BASE_COLUMN_REGULAR || out->statics_only)) ||
             !is_wanted(cmd, column))
             continue;
-        bool times = cmd->times && !base_type_is_multicell(column->type) &&
+        bool times = cmd->times && (element_times || !base_type_is_multicell(column->type)) &&
                      column->type->kind != BASE_TYPE_COUNTER;
         out->items[out->count++] = (struct nodei_selected){column, times};
     }

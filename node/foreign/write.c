@@ -9,7 +9,7 @@
  *   row, range, partition   DELETE
  *
  * Counters have neither: `c = c + ?` is sent once, and if its answer is not heard nobody knows; the
- * same holds for lists that are not set whole (assignments.c). */
+ * same holds for the elements of lists (assignments.c). */
 #include <stdlib.h>
 
 #include "base/consistency.h"
@@ -39,14 +39,14 @@ struct writing {
     struct base_uuid table_id;
     struct base_slice pkey;
     int64_t now_s;
-    bool if_absent;
+    bool if_absent, logged;
     struct base_err *err; /* not NULL */
 };
 
 /* The next statement; NULL: no memory, or too many. */
 static struct nodei_statement *begin(struct writing *w)
 {
-    if (w->count == STATEMENTS_MAX) {
+    if (w->logged && w->count == STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
                            "a batch takes %d rows: commit more often, or SELECT "
                            "ringlet_batch('unlogged'), which sends by partition",
@@ -120,6 +120,14 @@ static bool goes_after(const struct nodei_assignment *a, const struct nodei_assi
             (a->how == NODEI_ENTRY || a->how == NODEI_FIELD));
 }
 
+/* Returns true if all[i] must wait for an earlier assignment to the same list. The server appends
+ * elements in the order of the statements, whatever their timestamps are. */
+static bool waits_for_predecessor(const struct nodei_assignment *all, size_t i)
+{
+    return i > 0 && all[i].column->type->kind == BASE_TYPE_LIST &&
+           all[i - 1].column == all[i].column && !all[i - 1].is_done;
+}
+
 static void put_using(struct nodei_statement *s, int64_t ts, int32_t ttl)
 {
     nodei_put_text(s, " USING TIMESTAMP ");
@@ -128,13 +136,24 @@ static void put_using(struct nodei_statement *s, int64_t ts, int32_t ttl)
     nodei_put_int(s, ttl);
 }
 
-/* The values of the key, as conditions or among others. */
+/* Appends the primary key as conditions. `originals` (base_row.originals) replaces the clustering
+ * values that the key does not preserve exactly, such as the decimal 1.50. */
 static int put_key(struct writing *w, struct nodei_statement *s, const struct base_table *table,
-                   struct base_slice pkey, struct base_slice ckey)
+                   struct base_slice pkey, struct base_slice ckey, struct base_slice originals)
 {
     const struct base_range row = {ckey, ckey};
+    struct base_reader in = base_reader(originals);
+    struct base_slice value;
     int rc = nodei_put_partition(s, table, pkey, w->err);
-    return rc == BASE_OK && ckey.len ? nodei_put_range(s, table, &row, true, w->err) : rc;
+    size_t i = s->count;
+    if (rc == BASE_OK && ckey.len)
+        rc = nodei_put_range(s, table, &row, true, w->err);
+    for (; rc == BASE_OK && base_get_bytes(&in, &value); i++) {
+        if (i == s->count || base_buf_put_slice(&s->bytes, value) != BASE_OK)
+            return damaged(w);
+        s->places[i] = (struct nodei_place){s->bytes.len - value.len, value.len, false};
+    }
+    return rc;
 }
 
 /* INSERT INTO t (key, columns) VALUES (…): the key's values are taken from its conditions, whose
@@ -147,17 +166,10 @@ static int insert(struct writing *w, const struct base_table *table, struct base
     int32_t ttl = nodei_ttl_left(w->now_s, row->ttl, row->expires_s);
     if (!s)
         return w->err->code;
-    int rc = put_key(w, s, table, pkey, ckey);
+    int rc = put_key(w, s, table, pkey, ckey, row->originals);
     if (rc != BASE_OK)
         return rc;
     size_t keys = s->count;
-    struct base_reader originals = base_reader(row->originals);
-    struct base_slice value;
-    for (size_t i = table->partition_key_count; base_get_bytes(&originals, &value); i++) {
-        if (i == keys || base_buf_put_slice(&s->bytes, value) != BASE_OK)
-            return damaged(w);
-        s->places[i] = (struct nodei_place){s->bytes.len - value.len, value.len, false};
-    }
     base_buf_reset(&s->text);
     nodei_put_text(s, "INSERT INTO ");
     nodei_put_table(s, table);
@@ -177,6 +189,7 @@ static int insert(struct writing *w, const struct base_table *table, struct base
         if (all[i].how == NODEI_VALUE && goes_with(&all[i], row->row_ts, ttl)) {
             nodei_put_text(s, ", ");
             nodei_put_value(s, all[i].value, all[i].is_null);
+            s->is_once |= !nodei_assignment_is_idempotent(&all[i]);
             all[i].is_done = true;
         }
     nodei_put_text(s, ")");
@@ -190,7 +203,8 @@ static int insert(struct writing *w, const struct base_table *table, struct base
 }
 
 static int update(struct writing *w, const struct base_table *table, struct base_slice pkey,
-                  struct base_slice ckey, struct nodei_assignment *all, size_t count)
+                  struct base_slice ckey, struct base_slice originals, struct nodei_assignment *all,
+                  size_t count)
 {
     for (size_t first = 0; first < count; first++) {
         if (all[first].is_done)
@@ -211,14 +225,15 @@ static int update(struct writing *w, const struct base_table *table, struct base
             put_using(s, ts, ttl);
         const struct nodei_assignment *last = NULL;
         for (size_t i = first; i < count; i++) {
-            if (!goes_with(&all[i], ts, ttl) || (last && !goes_after(&all[i], last)))
+            if (!goes_with(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
+                (last && !goes_after(&all[i], last)))
                 continue;
             nodei_put_text(s, last ? ", " : " SET ");
             nodei_put_assignment(s, &all[i]);
             all[i].is_done = true;
             last = &all[i];
         }
-        int rc = put_key(w, s, table, pkey, ckey);
+        int rc = put_key(w, s, table, pkey, ckey, originals);
         if (rc == BASE_OK)
             rc = end(w, s);
         if (rc != BASE_OK)
@@ -248,7 +263,7 @@ static int delete_counters(struct writing *w, const struct base_table *table,
     nodei_put_text(s, " FROM ");
     nodei_put_table(s, table);
     s->counts = true;
-    int rc = put_key(w, s, table, pkey, ckey);
+    int rc = put_key(w, s, table, pkey, ckey, (struct base_slice){0});
     return rc == BASE_OK ? end(w, s) : rc;
 }
 
@@ -274,7 +289,7 @@ static int write_row(struct writing *w, const struct base_table *table, struct b
         rc = delete_counters(w, table, pkey, ckey, all, assignments);
     else if (rc == BASE_OK && row.flags & BASE_ROW_LIVENESS)
         rc = insert(w, table, pkey, ckey, &row, all, assignments);
-    return rc == BASE_OK ? update(w, table, pkey, ckey, all, assignments) : rc;
+    return rc == BASE_OK ? update(w, table, pkey, ckey, row.originals, all, assignments) : rc;
 }
 
 static int write_mutation(struct writing *w, struct base_mutation *m)
@@ -331,6 +346,17 @@ static int finish(struct writing *w, struct nodei_wire *wire, const struct nodei
     return nodei_foreign_unsure(rc, lost, err);
 }
 
+/* Returns true if statement `next` must wait for those in flight, from `oldest` on. Timestamps do
+ * not order counter changes or list elements, so two such writes to a partition must not race. */
+static bool must_wait(const struct writing *w, size_t oldest, size_t next)
+{
+    const struct nodei_statement *s = &w->statements[next];
+    bool waits = next - oldest == AHEAD;
+    for (size_t i = oldest; i < next && !waits && (s->is_once || s->counts); i++)
+        waits = w->statements[i].token == s->token;
+    return waits;
+}
+
 /* Each by itself, many under way. */
 static int send_each(struct writing *w, size_t from, size_t upto)
 {
@@ -339,7 +365,7 @@ static int send_each(struct writing *w, size_t from, size_t upto)
     size_t sent = from, done = from;
     int rc = BASE_OK;
     while (done < sent || (rc == BASE_OK && sent < upto)) {
-        if (rc == BASE_OK && sent < upto && sent - done < AHEAD) {
+        if (rc == BASE_OK && sent < upto && !must_wait(w, done, sent)) {
             rc = nodei_foreign_send(w->foreign, &w->statements[sent], &options,
                                     &wires[sent % AHEAD], w->err);
             sent += rc == BASE_OK;
@@ -390,7 +416,8 @@ static int send_by_partition(struct writing *w)
             single++;
         upto = single;
         if (single == from)
-            while (upto < w->count && w->statements[upto].group == w->statements[from].group)
+            while (upto < w->count && upto - from < STATEMENTS_MAX &&
+                   w->statements[upto].group == w->statements[from].group)
                 upto++;
         rc = single > from ? send_each(w, from, upto) : send_batch(w, from, upto, false);
     }
@@ -444,6 +471,7 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
                         .consistency = what->consistency,
                         .now_s = node_now_s(session->node),
                         .if_absent = what->condition.len > 0,
+                        .logged = what->logged,
                         .err = &own};
     struct base_reader in = base_reader(what->mutations);
     int rc = BASE_OK;
