@@ -153,8 +153,8 @@ bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd);
  * close() frees it. */
 void lsm_read_park(struct base_source *source);
 
-/* A stand-alone memtable: a transaction's own writes, readable before they are applied. Not
- * thread-safe. Streams pin it. */
+/* An overlay holds uncommitted mutations of any number of tables, so that their writer can read
+ * them. A read returns only the rows of cmd->table_id. It is not thread-safe. */
 struct lsm_overlay;
 struct lsm_overlay *lsm_overlay_new(void);
 BASE_MUST int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation,
@@ -164,7 +164,7 @@ uint64_t lsm_overlay_mark(const struct lsm_overlay *overlay);
 void lsm_overlay_rollback(struct lsm_overlay *overlay, uint64_t mark);
 BASE_MUST int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
                                struct base_source **out, struct base_err *err);
-void lsm_overlay_release(struct lsm_overlay *overlay); /* freed with its last source */
+void lsm_overlay_release(struct lsm_overlay *overlay); /* open sources stay valid */
 
 /* Maintenance. */
 

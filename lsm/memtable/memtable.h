@@ -19,6 +19,7 @@
 struct base_indexer;
 struct base_mutation;
 struct base_read;
+struct lsm_overlay;
 
 enum { LSMI_SHARDS_MAX = 8, LSMI_PAGE_ROWS_FIRST = 8, LSMI_PAGE_ROWS = 64 };
 
@@ -101,6 +102,8 @@ static inline uint64_t lsmi_memtable_size(const struct lsmi_memtable *mt)
     return atomic_load_explicit(&mt->size_bytes, memory_order_relaxed);
 }
 void lsmi_memtable_check(struct lsmi_memtable *mt); /* asserts its invariants */
+/* Asserts the invariants of an overlay (lsm/lsm.h) and of its memtables. */
+void lsmi_overlay_check(const struct lsm_overlay *overlay);
 
 /* Reading. */
 

@@ -1,19 +1,47 @@
-/* The overlay: a transaction's own writes (lsm/lsm.h). A memtable of one shard without locks, whose
- * undo list takes back what came after a mark. The memtable's references are the overlay's: a
- * source holds one. */
+/* Transaction overlay: uncommitted mutations that their writer can read (lsm/lsm.h).
+ *
+ * A memtable orders rows by key alone, so the overlay keeps one memtable for each table. Each has a
+ * single shard, takes no locks and records an undo list.
+ *
+ * Invariants:
+ *  1. One sequence numbers the mutations of all tables, so a single mark identifies a savepoint.
+ *  2. No memtable's sequence number exceeds the overlay's.
+ *  3. An open source holds a reference to its memtable and may outlive the overlay. */
 #include "base/row/mutation.h"
+#include "base/row/read.h"
 #include "lsm/lsm.h"
 #include "lsm/memtable/memtable.h"
 
-/* An overlay is its memtable; the type exists only to keep the two apart in the compiler's eyes. */
-static struct lsmi_memtable *memtable(const struct lsm_overlay *overlay)
-{
-    return (struct lsmi_memtable *)(uintptr_t)overlay;
-}
+struct overlay_table {
+    struct base_uuid id;
+    struct lsmi_memtable *memtable;
+};
+
+struct lsm_overlay {
+    uint64_t seq; /* of the last mutation applied */
+    struct overlay_table *tables;
+    size_t table_count, table_cap;
+};
 
 struct lsm_overlay *lsm_overlay_new(void)
 {
-    return (struct lsm_overlay *)lsmi_memtable_new(1, NULL);
+    return calloc(1, sizeof(struct lsm_overlay));
+}
+
+/* Returns the table's memtable, creating an empty one at first use. Returns NULL if out of memory.
+ */
+static struct lsmi_memtable *get_memtable(struct lsm_overlay *overlay, struct base_uuid table_id)
+{
+    for (size_t i = 0; i < overlay->table_count; i++)
+        if (base_uuid_equal(overlay->tables[i].id, table_id))
+            return overlay->tables[i].memtable;
+    if (base_array_reserve((void **)&overlay->tables, &overlay->table_cap, overlay->table_count + 1,
+                           sizeof *overlay->tables) != BASE_OK)
+        return NULL;
+    struct lsmi_memtable *memtable = lsmi_memtable_new(1, NULL);
+    if (memtable)
+        overlay->tables[overlay->table_count++] = (struct overlay_table){table_id, memtable};
+    return memtable;
 }
 
 int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation, struct base_err *err)
@@ -22,17 +50,35 @@ int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation, s
     struct base_mutation m;
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_CORRUPT, "overlay: not one whole mutation");
-    return lsmi_memtable_apply(memtable(overlay), &m, err);
+    struct lsmi_memtable *memtable = get_memtable(overlay, m.table_id);
+    if (!memtable)
+        return base_err_no_memory(err, "overlay");
+    memtable->shards[0].seq = overlay->seq;
+    int rc = lsmi_memtable_apply(memtable, &m, err);
+    overlay->seq = memtable->shards[0].seq;
+    return rc;
 }
 
 uint64_t lsm_overlay_mark(const struct lsm_overlay *overlay)
 {
-    return memtable(overlay)->shards[0].seq;
+    return overlay->seq;
 }
 
 void lsm_overlay_rollback(struct lsm_overlay *overlay, uint64_t mark)
 {
-    lsmi_memtable_rollback(memtable(overlay), mark);
+    BASE_ASSERT(mark <= overlay->seq);
+    for (size_t i = 0; i < overlay->table_count; i++)
+        if (overlay->tables[i].memtable->shards[0].seq > mark)
+            lsmi_memtable_rollback(overlay->tables[i].memtable, mark);
+    overlay->seq = mark;
+}
+
+void lsmi_overlay_check(const struct lsm_overlay *overlay)
+{
+    for (size_t i = 0; i < overlay->table_count; i++) {
+        BASE_ASSERT(overlay->tables[i].memtable->shards[0].seq <= overlay->seq);
+        lsmi_memtable_check(overlay->tables[i].memtable);
+    }
 }
 
 struct overlay_source {
@@ -68,11 +114,12 @@ int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
                      struct base_source **out, struct base_err *err)
 {
     *out = NULL;
-    struct overlay_source *src = malloc(sizeof *src);
+    struct lsmi_memtable *memtable = get_memtable(overlay, cmd->table_id);
+    struct overlay_source *src = memtable ? malloc(sizeof *src) : NULL;
     if (!src)
         return base_err_no_memory(err, "overlay");
     src->source.ops = &overlay_ops;
-    src->mt = lsmi_memtable_acquire(memtable(overlay));
+    src->mt = lsmi_memtable_acquire(memtable);
     memset(&src->inner, 0, offsetof(struct lsmi_mt_source, page));
     if (!lsmi_mt_source_init(&src->inner, src->mt, cmd, BASE_DELETION_NONE))
         src->inner.source.ops->close(&src->inner.source); /* an empty source */
@@ -82,5 +129,8 @@ int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
 
 void lsm_overlay_release(struct lsm_overlay *overlay)
 {
-    lsmi_memtable_release(memtable(overlay));
+    for (size_t i = 0; i < overlay->table_count; i++)
+        lsmi_memtable_release(overlay->tables[i].memtable);
+    free(overlay->tables);
+    free(overlay);
 }

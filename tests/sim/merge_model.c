@@ -154,6 +154,7 @@ static void flush(struct run *run, size_t at)
         slot++;
     if (slot == SSTABLES)
         return;
+    cmd.table_id = w->tables[1].desc.id;
     cmd.slices = base_slices_all;
     WORLD_OK(w, lsm_overlay_read(run->overlays[at], &cmd, &raw, &w->err));
     WORLD_OK(w, base_merge_open(&raw, 1, &o, &merged, &w->err));

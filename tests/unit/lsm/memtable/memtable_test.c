@@ -308,6 +308,7 @@ static struct base_buf dump_all(struct lsm_overlay *overlay, bool reversed)
     struct base_buf text;
     struct base_read cmd = BASE_READ_INIT;
     struct base_source *src;
+    cmd.table_id = (struct base_uuid){{1}};
     cmd.slices = slices_whole;
     cmd.reversed = reversed;
     base_buf_init(&text, SIZE_MAX / 2);
@@ -334,7 +335,7 @@ START_TEST(test_rollback)
         } else if (depth && rng_chance(&rng, 15)) {
             size_t to = rng_below(&rng, depth);
             lsm_overlay_rollback(overlay, marks[to]);
-            lsmi_memtable_check((struct lsmi_memtable *)(void *)overlay);
+            lsmi_overlay_check(overlay);
             for (int reversed = 0; reversed < 2; reversed++) {
                 struct base_buf now = dump_all(overlay, reversed);
                 if (now.len == texts[to].len && memcmp(now.data, texts[to].data, now.len) == 0)
