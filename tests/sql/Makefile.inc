@@ -20,6 +20,7 @@ EXTRA_DIST += \
 	tests/sql/cases \
 	tests/sql/documentation \
 	tests/sql/documentation.cql \
+	tests/sql/fuzz \
 	tests/sql/host \
 	tests/sql/hosts \
 	tests/sql/live

@@ -1,0 +1,146 @@
+"""The places where Ringlet's tables can live. A backend lasts for a whole run and serves many histories."""
+import os
+import socket
+import subprocess
+import sys
+import time
+
+from script import KEYSPACE, NODE
+
+STARTUP_TIMEOUT_S = 60
+
+
+class Standalone:
+    """The fuzzer's process owns the store, which lies beside the database file. Reopening restarts the store."""
+
+    transactional_tables = materialized_views = True
+
+    def __init__(self, options, scratch):
+        self.build = options.build
+        self.keyspace, self.node = KEYSPACE, None
+
+    def begin_history(self, database):
+        self.node = database + "-ringlet"
+
+    def end_history(self, connect):
+        """Removes what a history stored. `connect` returns a connection to the backend."""
+
+    def prepare_connection(self, connection):
+        pass
+
+    def localize(self, sql):
+        """Replaces the placeholders for the keyspace and the node."""
+        return sql.replace(KEYSPACE, self.keyspace).replace(NODE, self.node)
+
+    def run_nodetool(self, connection, sql):
+        connection.execute(sql).fetchall()
+
+    def await_schema(self, connection):
+        pass
+
+    def close(self):
+        pass
+
+
+class Shared(Standalone):
+    """A store that outlives a history, which therefore drops its keyspace."""
+
+    process = None
+
+    def begin_history(self, database):
+        pass
+
+    def end_history(self, connect):
+        connect().execute(f"SELECT ringlet_cql('DROP KEYSPACE IF EXISTS {self.keyspace}')").fetchall()
+
+    def prepare_connection(self, connection):
+        connection.execute("SELECT ringlet_connect(?)", (self.node,)).fetchall()
+
+    def close(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+
+class SecondProcess(Shared):
+    """Another process owns the store, and the fuzzer's process sends it requests."""
+
+    OWNER = """if True:
+        import sqlite3, sys
+        connection = sqlite3.connect(":memory:")
+        connection.enable_load_extension(True)
+        connection.load_extension(sys.argv[1])
+        connection.execute("SELECT ringlet_open(?)", (sys.argv[2],)).fetchall()
+        connection.execute("SELECT count(*) FROM ringlet_tables").fetchall()
+        print("ready", flush=True)
+        sys.stdin.read()"""
+
+    def __init__(self, options, scratch):
+        super().__init__(options, scratch)
+        self.node = os.path.join(scratch, "store")
+        self.process = subprocess.Popen([sys.executable, "-c", self.OWNER, f"{self.build}/ringlet.so", self.node],
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        if not self.process.stdout.readline():
+            sys.exit("the process that should own the store did not start")
+
+    def prepare_connection(self, connection):
+        connection.execute("SELECT ringlet_open(?)", (self.node,)).fetchall()
+
+
+class Http(Shared):
+    """A node of our own. The fuzzer's process is a coordinator-only member of its cluster."""
+
+    def __init__(self, options, scratch):
+        super().__init__(options, scratch)
+        with socket.create_server((options.host, 0)) as first, socket.create_server((options.host, 0)) as second:
+            http, native = first.getsockname(), second.getsockname()
+        self.http_address, self.native_address = "%s:%d" % http, "%s:%d" % native
+        self.node = f"http://{self.http_address}"
+        with open(os.path.join(scratch, "node.log"), "w+") as log:
+            self.process = subprocess.Popen(
+                [f"{self.build}/ringlet", "node", "--data", os.path.join(scratch, "node"), "--listen",
+                 self.http_address, "--cql", self.native_address], stdout=log, stderr=log)
+            deadline = time.monotonic() + STARTUP_TIMEOUT_S
+            while not self.is_listening(native):
+                if self.process.poll() is not None or time.monotonic() > deadline:
+                    self.close()
+                    log.seek(0)
+                    sys.exit(f"the node did not start:\n{log.read()}")
+                time.sleep(0.02)
+
+    @staticmethod
+    def is_listening(address):
+        with socket.socket() as probe:
+            return probe.connect_ex(address) == 0
+
+    def run_nodetool(self, connection, sql):
+        command = sql.split("'")[1]
+        host, port = self.http_address.split(":")
+        subprocess.run([f"{self.build}/ringlet", "--host", host, "--port", port, command, self.keyspace],
+                       stdout=subprocess.DEVNULL, check=True)
+
+
+class Cassandra(Http):
+    """A node of our own, reached through Cassandra's native protocol."""
+
+    transactional_tables = False
+
+    def __init__(self, options, scratch):
+        super().__init__(options, scratch)
+        self.node = f"cassandra://{self.native_address}"
+
+
+class ExistingServer(Shared):
+    """A server that is already running, usually Apache Cassandra 5.0 with its default configuration."""
+
+    transactional_tables = materialized_views = False
+
+    def __init__(self, options, scratch):
+        super().__init__(options, scratch)
+        self.node, self.keyspace = options.connect, f"{KEYSPACE}_{os.getpid()}"
+
+    def run_nodetool(self, connection, sql):
+        pass  # The native protocol has no such commands.
+
+
+BACKENDS = {"standalone": Standalone, "second-process": SecondProcess, "http": Http, "cassandra": Cassandra}

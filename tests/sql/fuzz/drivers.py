@@ -1,0 +1,34 @@
+"""One interface to the two Python bindings of SQLite. A process must load only one, as each has its own SQLite."""
+
+CACHED_STATEMENTS = 256
+
+
+class Sqlite3Driver:
+    """Python's own module, which uses the system's SQLite."""
+
+    def __init__(self):
+        import sqlite3
+        self.module, self.error, self.version = sqlite3, sqlite3.Error, sqlite3.sqlite_version
+
+    def open(self, path):
+        return self.module.connect(path, timeout=0, isolation_level=None, cached_statements=CACHED_STATEMENTS)
+
+    def create_function(self, connection, name, function):
+        connection.create_function(name, 1, function, deterministic=True)
+
+
+class ApswDriver:
+    """APSW, whose wheels bundle the newest SQLite."""
+
+    def __init__(self):
+        import apsw
+        self.module, self.error, self.version = apsw, (apsw.Error, ValueError), apsw.sqlite_lib_version()
+
+    def open(self, path):
+        return self.module.Connection(path, statementcachesize=CACHED_STATEMENTS)
+
+    def create_function(self, connection, name, function):
+        connection.create_scalar_function(name, function, 1, deterministic=True)
+
+
+DRIVERS = {"sqlite3": Sqlite3Driver, "apsw": ApswDriver}

@@ -1,0 +1,205 @@
+"""Runs steps on a database with Ringlet tables and on the reference database, and compares the outcomes."""
+import collections
+import os
+import re
+import shutil
+import tempfile
+
+from script import (CONTENTS, DEFINE, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN, SESSION, SUBSET, WRITE)
+from values import COUNTER, TYPES
+
+# Errors with which Ringlet declines a valid statement, as docs/sql.md describes. The reference then skips it.
+REFUSAL = re.compile("|".join([
+    "allow_filtering",  # The plan needs a scan that the statement does not permit.
+    "by (their )?partition key",  # A scan of a transactional table inside a transaction.
+    "run it again",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
+]))
+# The errors that the reference may report. Any other means that the generator wrote an invalid statement.
+EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value")
+PROGRESS_INTERVAL = 1_000_000  # Instructions of SQLite's virtual machine.
+PROGRESS_CALLS_MAX = 100  # A statement that runs longer is considered endless and is interrupted.
+
+
+class Difference(Exception):
+    """The databases disagree. `aspect` names what differs."""
+
+    def __init__(self, aspect, ringlet, reference):
+        super().__init__(f"{aspect}\n  Ringlet:   {ringlet}\n  reference: {reference}")
+        self.aspect = aspect
+
+
+def reject(value):
+    raise ValueError("rejected value")
+
+
+def describe_rows(rows):
+    return f"{len(rows)} rows: {' '.join(rows[:8])}{' ...' * (len(rows) > 8)}"
+
+
+class Database:
+    """A database file with up to two connections, which open when they are first used."""
+
+    def __init__(self, driver, path, prepare):
+        self.driver, self.path, self.prepare = driver, path, prepare
+        self.connections = [None, None]
+        self.session_statements = []
+        self.traced_calls = self.progress_calls = 0
+
+    def connect(self, index=0):
+        connection = self.connections[index]
+        if connection is None:
+            connection = self.connections[index] = self.driver.open(self.path)
+            for pragma in "synchronous = OFF", "journal_mode = WAL", "temp_store = MEMORY":
+                connection.execute("PRAGMA " + pragma).fetchall()
+            connection.set_progress_handler(self.is_endless, PROGRESS_INTERVAL)
+            self.driver.create_function(connection, "traced", self.trace_call)
+            self.prepare(connection)
+            for sql in self.session_statements:
+                connection.execute(sql).fetchall()
+        return connection
+
+    def trace_call(self, value):
+        self.traced_calls += 1
+        return value
+
+    def is_endless(self):
+        self.progress_calls += 1
+        return self.progress_calls > PROGRESS_CALLS_MAX
+
+    def execute(self, index, text, parameters):
+        """Returns the rows of each statement in `text` and None, or None and the message of the first error."""
+        self.traced_calls = self.progress_calls = 0
+        try:
+            connection = self.connect(index)
+            return [connection.execute(sql, parameters).fetchall() for sql in text.split(NEXT) if sql], None
+        except self.driver.error as error:
+            return None, f"{getattr(error, 'sqlite_errorname', type(error).__name__)}: {error}"
+
+    def in_transaction(self, index):
+        return self.connections[index] is not None and self.connections[index].in_transaction
+
+    def close(self, indexes=(0, 1)):
+        for index in indexes:
+            if self.connections[index] is not None:
+                self.connections[index].close()
+                self.connections[index] = None
+
+
+class Harness:
+    """The two databases of one history. Use it in a `with` statement."""
+
+    def __init__(self, driver, backend, scratch, statistics=None):
+        self.driver, self.backend = driver, backend
+        self.statistics = collections.Counter() if statistics is None else statistics
+        self.directory = tempfile.mkdtemp(dir=scratch)
+        self.ringlet = Database(driver, os.path.join(self.directory, "app.db"), self.prepare_ringlet)
+        self.reference = Database(driver, os.path.join(self.directory, "reference.db"), self.prepare_reference)
+        self.last_step_failed = False
+        backend.begin_history(self.ringlet.path)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exception):
+        self.reference.close()
+        self.ringlet.close()
+        self.ringlet.session_statements.clear()
+        self.backend.end_history(self.ringlet.connect)
+        self.ringlet.close()
+        shutil.rmtree(self.directory)
+
+    def prepare_ringlet(self, connection):
+        connection.enable_load_extension(True)
+        connection.load_extension(f"{self.backend.build}/ringlet.so")
+        self.backend.prepare_connection(connection)
+
+    def prepare_reference(self, connection):
+        connection.execute("PRAGMA automatic_index = OFF")
+        self.driver.create_function(connection, "reject", reject)
+        for type_ in TYPES + [COUNTER]:
+            self.driver.create_function(connection, f"as_{type_.identifier}", type_.convert)
+            if type_.order:
+                connection.create_collation(f"as_{type_.identifier}", type_.collate)
+
+    def in_transaction(self, index):
+        return self.reference.in_transaction(index)
+
+    def run(self, step):
+        """Runs one step. Raises Difference if the databases disagree."""
+        self.last_step_failed = False
+        if step.kind not in QUERIES and self.in_transaction(1 - step.connection):
+            return  # Only a shrunk history has two writers at once. Their behaviour differs by design.
+        if step.kind == REOPEN:
+            self.ringlet.close()
+            self.reference.close()
+        elif step.kind == NODETOOL:
+            self.run_nodetool(step)
+        elif step.kind in (DEFINE, SESSION):
+            self.define(step)
+        else:
+            self.run_statement(step)
+
+    def run_nodetool(self, step):
+        try:
+            self.backend.run_nodetool(self.ringlet.connect(step.connection), self.backend.localize(step.ringlet))
+        except self.driver.error as error:
+            raise Difference("success", error, "succeeded") from None
+
+    def define(self, step):
+        for database, text in (self.reference, step.reference), (self.ringlet, self.backend.localize(step.ringlet)):
+            _, error = database.execute(0, text, {})
+            if error:
+                raise Difference("a schema change failed", *((error, "") if database is self.ringlet else ("", error)))
+            if step.kind == SESSION and text:
+                database.session_statements.append(text)
+                database.close([1])
+
+    def run_statement(self, step):
+        index, statistics = step.connection, self.statistics
+        statistics["checks" if step.kind == CONTENTS else "statements"] += 1
+        actual, error = self.ringlet.execute(index, self.backend.localize(step.ringlet), step.parameters)
+        self.last_step_failed = error is not None
+        if error and step.kind != CONTENTS and REFUSAL.search(error):
+            statistics["refused"] += 1
+            return
+        expected, expected_error = self.reference.execute(index, step.reference, step.parameters)
+        if (error is None) != (expected_error is None):
+            raise Difference("success", error or "succeeded", expected_error or "succeeded")
+        if self.ringlet.in_transaction(index) != self.in_transaction(index):
+            raise Difference("open transaction", self.ringlet.in_transaction(index), self.in_transaction(index))
+        if error:
+            statistics["failed" if EXPECTED_ERROR.search(expected_error) else "invalid"] += 1
+        elif step.kind == WRITE:
+            self.compare_counts(index)
+        elif step.kind in QUERIES:
+            self.compare_rows(step.kind, actual[0], expected)
+
+    def compare_counts(self, index):
+        actual, expected = (database.connections[index].execute("SELECT changes(), last_insert_rowid()").fetchall()[0]
+                            for database in (self.ringlet, self.reference))
+        self.statistics["writes"] += 1
+        self.statistics["writes without effect"] += expected[0] == 0
+        for aspect, left, right in zip(("changes()", "last_insert_rowid()"), actual, expected):
+            if left != right:
+                raise Difference(aspect, left, right)
+
+    def compare_rows(self, kind, rows, results):
+        if kind != CONTENTS:
+            self.statistics["queries"] += 1
+            self.statistics["queries without rows"] += not results[0]
+        # Comparing representations distinguishes 1 from 1.0.
+        actual, expected = list(map(repr, rows)), list(map(repr, results[0]))
+        if self.ringlet.traced_calls != self.reference.traced_calls and len(actual) == len(expected):
+            raise Difference("calls of traced()", self.ringlet.traced_calls, self.reference.traced_calls)
+        if actual == expected or kind != ORDERED and sorted(actual) == sorted(expected):
+            return
+        if kind == SUBSET:
+            if len(actual) != len(expected):
+                raise Difference("rows", describe_rows(actual), describe_rows(expected))
+            expected = list(map(repr, results[1]))
+        extra = list((collections.Counter(actual) - collections.Counter(expected)).elements())
+        missing = list((collections.Counter(expected) - collections.Counter(actual)).elements())
+        if extra or missing and kind != SUBSET:
+            raise Difference("rows", "only here, " + describe_rows(extra), "only here, " + describe_rows(missing))
+        if kind == ORDERED:
+            raise Difference("rows", "in this order, " + describe_rows(actual), describe_rows(expected))

@@ -1,0 +1,402 @@
+"""Random expressions and queries.
+
+The result of every query is determined by the data alone, whatever plan SQLite chooses: a LIMIT comes with a total
+order or is checked as a subset, and only values that are identical when they compare equal are grouped or aggregated.
+"""
+from schema import LOCAL, MATERIALIZED, TRANSACTIONAL, names
+from script import NEXT, ORDERED, ROWS, SUBSET, either, optional, reference_only, split_template
+from values import literal
+
+COMPARISONS = ["=", "=", "<", "<=", ">", ">=", ">=", "<=", "<>", "<>", "IS", "IS NOT"]
+RANGES = ["<", "<=", ">", ">="]
+COLLATIONS = [" COLLATE NOCASE", " COLLATE NOCASE", " COLLATE RTRIM", " COLLATE BINARY"]
+PATTERNS = ["LIKE 'a%'", "LIKE 'A_'", "LIKE '1%'", "LIKE '%0%'", "NOT LIKE 'a'", "LIKE '2026-01%'", "GLOB 'a*'",
+            "GLOB '1*'", "GLOB '[0-9]*'", "GLOB '2026-01-01*'", "LIKE 'a!%' ESCAPE '!'"]
+SMALL_INTEGERS = ("tinyint", "smallint", "int", "counter")
+
+
+class Source:
+    """A table in a FROM clause."""
+
+    def __init__(self, table, alias):
+        self.table, self.alias, self.prefix = table, alias, alias + "."
+        self.clause = f"{table.name} {alias}"
+        self.single_partition = False  # The terms from `restrict` select at most one partition.
+
+    def list_columns(self, columns):
+        return names(columns, self.prefix)
+
+
+class QueryBuilder:
+    """Builds the template of one statement.
+
+    `parameters` maps the name of each bound parameter to a function that draws a value for it, so that the statement
+    can be run again with other values. A `scope` is the list of sources whose columns an expression may use.
+    """
+
+    def __init__(self, rng, schema, in_transaction, can_bind=True):
+        self.rng, self.random, self.schema = rng, rng.random, schema
+        self.in_transaction = in_transaction
+        self.bind_rate = 0.7 if can_bind and rng.random() < 0.4 else 0
+        self.parameters = {}
+        self.needs_autocommit = False
+        self.alias_count = 0
+
+    def pick(self, items):
+        return items[int(self.random() * len(items))]
+
+    def pick_some(self, items, most):
+        return self.rng.sample(items, 1 + int(self.random() * min(most, len(items))))
+
+    def add_source(self, table=None, local_rate=0.0):
+        while table is None:
+            table = self.pick(self.schema.tables)
+            # A materialized view does not reflect the writes of an open transaction.
+            if table.kind == MATERIALIZED and self.in_transaction or (
+                    not table.is_ringlet and table.kind == LOCAL and self.random() >= local_rate):
+                table = None
+        self.needs_autocommit |= table.kind == MATERIALIZED
+        self.alias_count += 1
+        return Source(table, f"a{self.alias_count}")
+
+    # Values.
+
+    def emit(self, draw):
+        """Returns a literal or a parameter for a value that `draw` returns."""
+        if self.random() >= self.bind_rate:
+            return literal(draw())
+        name = f"v{len(self.parameters)}"
+        self.parameters[name] = draw
+        return ":" + name
+
+    def draw_operand(self, column, stray_rate):
+        value, chance = self.pick(column.values), self.random()
+        if chance < stray_rate:
+            return self.pick(column.type.strays + column.type.values[-3:] + [None])
+        if chance < stray_rate + 0.15:
+            return self.pick(column.type.spellings.get(value) or [value])
+        return value
+
+    def operand(self, column, stray_rate=0.12):
+        return self.emit(lambda: self.draw_operand(column, stray_rate))
+
+    def operands(self, columns, stray_rate=0.04):
+        return ", ".join([self.operand(column, stray_rate) for column in columns])
+
+    def find_partner(self, column, scope, same_type=False):
+        """Returns a reference to a column in `scope` that can be compared with `column`, or None."""
+        same_type = same_type or self.random() < 0.7
+        found = [source.prefix + other.name for source in scope for other in source.table.columns
+                 if (other.type is column.type if same_type else other.type.family == column.type.family)]
+        return self.pick(found) if found else None
+
+    # Conditions.
+
+    def restrict(self, source, outer=()):
+        """Returns terms that let Ringlet read the table: a partition key, an indexed value or permission to scan."""
+        table, prefix, chance = source.table, source.prefix, self.random()
+        if not table.is_ringlet:
+            return []
+        must_use_key = table.kind == TRANSACTIONAL and self.in_transaction
+        scan = either(f"{prefix}allow_filtering = 1", "1")
+        if outer and chance < 0.7 and not must_use_key:
+            self.needs_autocommit |= table.kind == TRANSACTIONAL
+            terms = [self.equate(prefix + column.name, self.find_partner(column, outer) or self.operand(column, 0))
+                     for column in table.partition]
+            return terms + [scan] * (self.random() < 0.8)
+        if chance > 0.7 and not must_use_key:
+            self.needs_autocommit |= table.kind == TRANSACTIONAL
+            indexed = [column for column in table.regular if column.indexed]
+            if indexed and chance > 0.85:
+                column = self.pick(indexed)
+                return [f"{prefix}{column.name} = {self.operand(column, 0.04)}"]
+            return [scan]
+        chance = self.random()
+        if chance < 0.65:
+            source.single_partition = True
+            return [self.equate(prefix + column.name, self.operand(column, 0.02)) for column in table.partition]
+        if chance < 0.85:
+            return [f"{prefix}{column.name} IN ({self.operands([column] * self.pick([2, 3, 5]))})"
+                    for column in table.partition]
+        columns = table.key[:len(table.partition) + self.pick([0, 1])]
+        row, first, second = source.list_columns(columns), self.operands(columns), self.operands(columns)
+        if chance < 0.9:
+            return [f"({row}) = ({first})"]
+        if chance < 0.95:
+            return [f"({row}) IN (SELECT * FROM (VALUES ({first}), ({second})))"]
+        return [f"(({row}) = ({first}) OR ({row}) = ({second}))"]
+
+    def equate(self, left, right):
+        return f"{left} = {right}" if self.random() < 0.75 else f"{right} = {left}"
+
+    def term(self, source, scope, depth=0):
+        """Returns a condition on a column of `source`."""
+        table, chance = source.table, self.random()
+        column = self.pick(table.clustering if table.clustering and self.random() < 0.4 else table.columns)
+        name = source.prefix + column.name
+        if chance < 0.40:
+            return self.compare(name, self.operand(column))
+        if chance < 0.50:
+            return self.compare(name, self.find_partner(column, scope) or self.operand(column))
+        if chance < 0.58:
+            collation = self.pick(COLLATIONS) if self.random() < 0.1 else ""
+            return f"{name}{collation} {self.pick(['IN', 'IN', 'NOT IN'])} ({self.operands([column] * 3, 0.1)})"
+        if chance < 0.63:
+            return f"{name} {self.pick(['', '', 'NOT '])}BETWEEN {self.operand(column)} AND {self.operand(column)}"
+        if chance < 0.68:
+            return f"{name} {self.pick(['IS NULL', 'IS NOT NULL', 'IS NOT NULL', 'NOTNULL'])}"
+        if chance < 0.72:
+            return f"{name} {self.pick(PATTERNS)}"
+        if chance < 0.79:
+            columns = table.clustering if len(table.clustering) > 1 and chance < 0.76 else [column, self.pick(table.columns)]
+            return f"({source.list_columns(columns)}) {self.pick(RANGES + ['=', '<>'])} ({self.operands(columns)})"
+        if chance < 0.83:  # Two constraints on one column.
+            return f"{self.compare(name, self.operand(column))} AND {self.compare(name, self.operand(column))}"
+        if depth >= 2:
+            return f"+{name} {self.pick(COMPARISONS)} {self.operand(column)}"
+        if chance < 0.90:
+            return f"({self.term(source, scope, depth + 1)} OR {self.term(self.pick(scope), scope, depth + 1)})"
+        if chance < 0.92:
+            return f"NOT ({self.term(source, scope, depth + 1)})"
+        return self.subquery_term(source, column, scope, depth + 1)
+
+    def compare(self, left, right):
+        chance = self.random()
+        if chance < 0.06:
+            left += self.pick(COLLATIONS)
+        elif chance < 0.14:
+            right += self.pick(COLLATIONS)
+        if self.random() < 0.15:
+            left, right = right, left
+        return f"{left} {self.pick(COMPARISONS)} {right}"
+
+    def subquery_term(self, source, column, scope, depth):
+        name, chance = source.prefix + column.name, self.random()
+        if chance < 0.15:
+            return f"{name} IN (SELECT {self.operand(column)}{self.pick(COLLATIONS + [''])})"
+        inner = self.add_source(local_rate=1)
+        partner = self.find_partner(column, [inner])
+        if chance < 0.4 or not partner:
+            where = self.where(inner, scope, depth=depth)
+            return f"{self.pick(['', '', 'NOT '])}EXISTS (SELECT 1 FROM {inner.clause} WHERE {where})"
+        rest = f"FROM {inner.clause} WHERE {self.where(inner, scope if self.random() < 0.2 else (), depth=depth)}"
+        if chance < 0.55:
+            other = self.pick(source.table.columns)
+            if second := self.find_partner(other, [inner]):
+                return f"({name}, {source.prefix}{other.name}) IN (SELECT {partner}, {second} {rest})"
+        if chance < 0.85 or inner.table.kind == LOCAL:
+            collation = self.pick(COLLATIONS) if self.random() < 0.15 else ""
+            return f"{name} {self.pick(['IN', 'IN', 'IN', 'NOT IN'])} (SELECT {partner}{collation} {rest})"
+        return f"{name} {self.pick(COMPARISONS)} (SELECT {self.pick(['min', 'max'])}({partner}) {rest})"
+
+    def conjoin(self, required, extra):
+        """Joins terms with AND in a random order. The shrinker may delete those in `extra`."""
+        before = [optional(term + " AND ") for term in extra[::2] if self.random() < 0.5]
+        after = [optional(" AND " + term) for term in extra if optional(term + " AND ") not in before]
+        return "".join(before) + (" AND ".join(required) or "1") + "".join(after)
+
+    def where(self, source, outer=(), required=(), depth=0):
+        table, scope = source.table, [source, *outer]
+        terms = self.restrict(source, outer) + list(required)
+        extra = [self.term(source, scope, depth) for _ in range(self.pick([0, 0, 0, 1, 1, 1, 2]))]
+        if table.clustering and self.random() < 0.25:  # A slice: equalities on a prefix, then a range.
+            count = int(self.random() * len(table.clustering))
+            extra += [f"{source.prefix}{column.name} = {self.operand(column, 0.02)}" for column in table.clustering[:count]]
+            column = table.clustering[count]
+            extra.append(f"{source.prefix}{column.name} {self.pick(RANGES + ['='])} {self.operand(column)}")
+        if depth == 0 and self.random() < 0.02:  # SQLite treats constraints beyond the 16th differently.
+            padding = [f"{source.prefix}{self.pick(table.key).name} <> x'ee{i:02}'" for i in range(self.pick([14, 16, 34]))]
+            return "".join(optional(term + " AND ") for term in padding) + self.conjoin(terms, extra)
+        return self.conjoin(terms, extra)
+
+    # Clauses.
+
+    def total_order(self, source):
+        """Returns an ORDER BY list under which no two selected rows of `source` tie."""
+        table, chance = source.table, self.random()
+        columns = table.clustering if source.single_partition and table.clustering and chance < 0.8 else table.key
+        reverse = self.random() < 0.4
+        if self.random() < 0.75:
+            terms = [source.prefix + column.name + " DESC" * (column.descending != reverse) for column in columns]
+        else:
+            terms = [source.prefix + column.name + self.pick(["", " DESC"]) for column in columns]
+        if self.random() < 0.2:
+            modifier = self.pick(["", "", " DESC", " COLLATE NOCASE", " NULLS LAST"])
+            terms.insert(0, source.prefix + self.pick(table.columns).name + modifier)
+        return ", ".join(terms)
+
+    def limit(self):
+        text = " LIMIT " + self.emit(lambda: self.pick([1, 1, 2, 2, 3, 3, 5, 10, 10, 100, -1, 0]))
+        if self.random() < 0.35:
+            text += " OFFSET " + self.emit(lambda: self.pick([1, 1, 1, 2, 3, 0, -1]))
+        return text
+
+    def finish(self, query, order):
+        """Adds a random choice of ORDER BY and LIMIT to a query. Returns the kind of step and the template."""
+        chance = self.random()
+        if chance < 0.3:
+            return ROWS, query
+        if chance < 0.5:
+            return SUBSET, query + self.limit() + reference_only(NEXT) + self.copy_for_reference(query)
+        return ORDERED, f"{query} ORDER BY {order}{optional(self.limit()) if chance < 0.85 else ''}"
+
+    @staticmethod
+    def copy_for_reference(template):
+        return reference_only(split_template(template)[1])
+
+    # Queries. Each returns the kind of step and the template.
+
+    def select_rows(self):
+        source = self.add_source()
+        columns = source.list_columns(self.pick_some(source.table.columns, 4))
+        return self.finish(f"SELECT {columns} FROM {source.clause} WHERE {self.where(source)}", self.total_order(source))
+
+    def select_page(self):
+        """Keyset pagination."""
+        source = self.add_source()
+        terms = self.restrict(source)
+        table = source.table
+        columns = table.clustering if source.single_partition and table.clustering else table.key
+        operator, direction = self.pick([(">", ""), (">=", ""), ("<", " DESC"), ("<=", " DESC")])
+        terms.append(f"({source.list_columns(columns)}) {operator} ({self.operands(columns)})")
+        order = ", ".join(source.prefix + column.name + direction for column in columns)
+        return ORDERED, (f"SELECT {source.list_columns(table.key)} FROM {source.clause} WHERE {' AND '.join(terms)}"
+                         f" ORDER BY {order}{self.limit()}")
+
+    def select_by_alias(self):
+        """A lookup whose partition key is spelled in a way that only Ringlet understands, such as 'true' for 1."""
+        source = self.add_source()
+        terms = []
+        for column in source.table.partition:
+            value = self.pick(column.values)
+            alias = self.pick(source.table.is_ringlet and column.type.aliases.get(value) or [value])
+            terms.append(f"{column.name} = {either(literal(alias), literal(value))}")
+        return ROWS, f"SELECT {names(source.table.columns)} FROM {source.table.name} WHERE {' AND '.join(terms)}"
+
+    def select_join(self):
+        first = self.add_source(self.pick(self.schema.select(LOCAL)) if self.random() < 0.5 else None)
+        scope, clause = [first], first.clause
+        required, preserves_first = self.restrict(first), True
+        for _ in range(self.pick([1, 1, 1, 2])):
+            source = self.add_source(local_rate=0.5)
+            join = self.pick(["JOIN", "JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "CROSS JOIN", "RIGHT JOIN", "FULL JOIN"])
+            if join[0] in "RF" and self.in_transaction and TRANSACTIONAL in [s.table.kind for s in scope + [source]]:
+                join = "LEFT JOIN"
+            terms = self.restrict(source, scope)
+            if not any(other.prefix in term for other in scope for term in terms):
+                column = self.pick(source.table.columns)
+                terms.append(self.equate(source.prefix + column.name,
+                                         self.find_partner(column, scope) or self.operand(column, 0)))
+            if join[0] in "RF":  # These joins read both sides completely.
+                terms += [either(f"{s.prefix}allow_filtering = 1", "1") for s in scope + [source]
+                          if s.table.is_ringlet and s is source]
+                self.needs_autocommit |= TRANSACTIONAL in [s.table.kind for s in scope + [source]]
+                if preserves_first and len(scope) == 1 and first.table.is_ringlet:
+                    terms.append(either(f"{first.prefix}allow_filtering = 1", "1"))
+                    required, first.single_partition = [], False
+                preserves_first = False
+            scope.append(source)
+            extra = [self.term(source, scope, 1)] if self.random() < 0.3 else []
+            clause += f" {join} {source.clause} ON {self.conjoin(terms, extra)}"
+        extra = [self.term(self.pick(scope), scope, 1) for _ in range(self.pick([0, 0, 1]))]
+        rest = f"FROM {clause} WHERE {self.conjoin(required, extra)}"
+        columns = ", ".join(source.list_columns(self.pick_some(source.table.columns, 2)) for source in scope)
+        chance = self.random()
+        if chance < 0.15:  # The harness counts the calls of traced(): prefetching must not add any.
+            return ROWS, f"SELECT traced({scope[-1].prefix}{scope[-1].table.key[0].name}), {columns} {rest}"
+        if chance < 0.3 or len(scope) > 2 and chance < 0.7:
+            return ROWS, f"SELECT count(*), count({scope[-1].prefix}{self.pick(scope[-1].table.columns).name}) {rest}"
+        # A key can be NULL both in an unmatched row and in the row of a static value, so order by the output too.
+        order = ", ".join(source.list_columns(source.table.key) for source in scope)
+        return self.finish(f"SELECT {columns} {rest}", order)
+
+    def select_compound(self):
+        first = self.add_source()
+        columns = self.pick_some(first.table.columns, 2)
+        query = f"SELECT {first.list_columns(columns)} FROM {first.clause} WHERE {self.where(first, depth=1)}"
+        for _ in range(self.pick([1, 1, 2])):
+            source = self.add_source()
+            partners = [self.find_partner(column, [source], same_type=True) for column in columns]
+            if None in partners:
+                source = self.add_source(first.table)
+                partners = [source.prefix + column.name for column in columns]
+            operator = self.pick(["UNION ALL", "UNION ALL", "UNION ALL", "UNION", "INTERSECT", "EXCEPT"])
+            query += f" {operator} SELECT {', '.join(partners)} FROM {source.clause} WHERE {self.where(source, depth=1)}"
+        return self.finish(query, ", ".join(f"{i + 1}{self.pick(['', ' DESC'])}" for i in range(len(columns))))
+
+    def aggregate(self, source):
+        column = self.pick(source.table.columns)
+        forms = ["count(*)", "count({})", "min({})", "max({})", "max({})", "count(DISTINCT {})"]
+        forms += ["sum({})", "avg({})"] * (column.type.name in SMALL_INTEGERS)
+        return self.pick(forms).format(source.prefix + column.name)
+
+    def select_groups(self):
+        source = self.add_source()
+        table, rest, chance = source.table, f"FROM {source.clause} WHERE {self.where(source)}", self.random()
+        if chance < 0.35:
+            return ROWS, f"SELECT {self.aggregate(source)}{optional(', ' + self.aggregate(source)) * (chance < 0.15)} {rest}"
+        columns = self.pick_some(table.clustering if table.clustering and self.random() < 0.5 else table.columns, 2)
+        group = source.list_columns(columns)
+        order = ", ".join(source.prefix + column.name + self.pick(["", " DESC"]) for column in columns)
+        if chance < 0.5:
+            return self.finish(f"SELECT DISTINCT {group} {rest}", order)
+        if chance < 0.65:  # The order is not total, but rows that tie are identical.
+            return ORDERED, f"SELECT {group} {rest} ORDER BY {order}{optional(self.limit())}"
+        having = optional(" HAVING count(*) > 1") if self.random() < 0.2 else ""
+        return self.finish(f"SELECT {group}, {self.aggregate(source)} {rest} GROUP BY {group}{having}", order)
+
+    def select_window(self):
+        source = self.add_source()
+        where, table = self.where(source), source.table
+        column = source.prefix + self.pick(table.columns).name
+        function = self.pick(["row_number()", f"lag({column})", f"count({column})", f"max({column})"])
+        partition = f"PARTITION BY {source.prefix}{self.pick(table.columns).name} " if self.random() < 0.5 else ""
+        return self.finish(f"SELECT {source.list_columns(table.key)}, {function} OVER ({partition}ORDER BY"
+                           f" {self.total_order(source)}) FROM {source.clause} WHERE {where}", self.total_order(source))
+
+    def select_scalar_subquery(self):
+        outer, inner = self.add_source(local_rate=1), self.add_source()
+        rest = f"FROM {inner.clause} WHERE {self.where(inner, [outer], depth=1)}"
+        if self.random() < 0.5:
+            subquery = f"SELECT {self.aggregate(inner)} {rest}"
+        else:
+            subquery = (f"SELECT {inner.prefix}{self.pick(inner.table.columns).name} {rest}"
+                        f" ORDER BY {self.total_order(inner)}{self.limit()}")
+        return ROWS, (f"SELECT {outer.list_columns(outer.table.key)}, ({subquery}) FROM {outer.clause}"
+                      f" WHERE {self.where(outer, depth=1)}")
+
+    def select_from_subquery(self):
+        """A common table expression or a subquery in FROM, which SQLite may flatten or push conditions into."""
+        inner = self.add_source()
+        body = f"SELECT {inner.list_columns(inner.table.columns)} FROM {inner.clause} WHERE {self.where(inner, depth=1)}"
+        if self.random() < 0.4:
+            body += f" ORDER BY {self.total_order(inner)}{self.limit()}"
+        outer = self.add_source(inner.table)
+        columns = outer.list_columns(self.pick_some(outer.table.columns, 3))
+        where = self.conjoin([], [self.term(outer, [outer], 1)])
+        if self.random() < 0.4:
+            query = f"SELECT {columns} FROM ({body}) {outer.alias} WHERE {where}"
+        else:
+            hint = self.pick(["", "MATERIALIZED ", "NOT MATERIALIZED "])
+            query = f"WITH cte AS {hint}({body}) SELECT {columns} FROM cte {outer.alias} WHERE {where}"
+        return self.finish(query, self.total_order(outer))
+
+    def select_recursive(self):
+        """A recursion that depends on lookups in the table with many partitions."""
+        table = self.schema.tables[2]
+        start, local = self.operand(table.partition[0], 0), self.pick(self.schema.select(LOCAL)).name
+        return ROWS, self.pick([
+            f"WITH RECURSIVE walk(n) AS (SELECT {start} UNION SELECT (n * 7 + i) % 40 FROM walk, (SELECT 1 AS i UNION"
+            f" SELECT 2) JOIN {table.name} ON p = n) SELECT n FROM walk",
+            f"WITH RECURSIVE series(n) AS (SELECT {start} UNION ALL SELECT n + 1 FROM series WHERE n < 45)"
+            f" SELECT n, v FROM series LEFT JOIN {table.name} ON p = n",
+            f"WITH RECURSIVE walk(n, stride) AS (SELECT 0, (SELECT count(*) FROM {local} JOIN {table.name} ON p = id)"
+            f" UNION ALL SELECT n + stride, stride FROM walk WHERE n < 100 AND EXISTS (SELECT 1 FROM {local} JOIN"
+            f" {table.name} ON p = id)) SELECT n FROM walk"])
+
+    QUERY_FORMS = ([select_rows] * 10 + [select_page] * 2 + [select_join] * 5 + [select_compound] * 2
+                   + [select_groups] * 4 + [select_from_subquery] * 2
+                   + [select_by_alias, select_window, select_scalar_subquery, select_recursive])
+
+    def query(self):
+        return self.pick(self.QUERY_FORMS)(self)

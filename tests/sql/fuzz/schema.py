@@ -1,0 +1,226 @@
+"""Random schemas, and the plain SQLite tables that model Ringlet's tables in the reference database."""
+from script import DEFINE, KEYSPACE, NEXT, NODE, SESSION, Step, either, ringlet_only
+from values import COUNTER, EMPTY, INT, INVALID, TEXT, TYPES, literal
+
+# Kinds of table. The last two are ordinary SQLite objects in both databases.
+PLAIN, TRANSACTIONAL, STATIC, COUNTERS, MATERIALIZED = "plain", "transactional", "static", "counters", "materialized"
+LOCAL, VIEW = "local", "view"
+
+LOCAL_DECLARATIONS = ["INTEGER", "TEXT", "TEXT", "", "", "REAL", "NUMERIC", "TEXT COLLATE NOCASE"]
+MANY_KEYS = list(range(40))  # Enough partitions for a join to prefetch.
+
+
+class Column:
+    """A column and the few values that it usually holds. Only columns of local tables have a `declaration`."""
+
+    def __init__(self, name, type_, values, declaration=None):
+        self.name, self.type, self.values, self.declaration = name, type_, values, declaration
+        self.descending = self.indexed = self.static = False
+
+
+class Table:
+    def __init__(self, name, kind, partition, clustering, regular):
+        self.name, self.kind = name, kind
+        self.partition, self.clustering, self.regular = partition, clustering, regular
+        self.key = partition + clustering
+        self.columns = self.key + regular
+        self.is_ringlet = kind not in (LOCAL, VIEW)
+        self.is_imported = False
+
+
+def names(columns, prefix=""):
+    return ", ".join([prefix + column.name for column in columns])
+
+
+def match_columns(columns, row):
+    return " AND ".join(f"{column.name} = {row}.{column.name}" for column in columns)
+
+
+def cql(text):
+    return f"SELECT ringlet_cql({literal(text)})"
+
+
+def format_primary_key(table):
+    return f"PRIMARY KEY (({names(table.partition)}){''.join(', ' + column.name for column in table.clustering)})"
+
+
+def format_options(table):
+    options = ["transactional_mode = 'full'"] if table.kind == TRANSACTIONAL else []
+    if any(column.descending for column in table.clustering):
+        order = ", ".join(f"{column.name} {'DESC' if column.descending else 'ASC'}" for column in table.clustering)
+        options.append(f"CLUSTERING ORDER BY ({order})")
+    return " AND ".join(options)
+
+
+def model_table(table):
+    """Returns the statements that create the reference table and its triggers.
+
+    A CHECK that calls reject() turns a failed conversion into an error that OR IGNORE and OR FAIL do not handle,
+    as in Ringlet. The column `marker` is Cassandra's row marker: a row without one disappears with its last value.
+    The presence of an UPDATE trigger also makes SQLite find all rows before it changes one, as it does for a
+    virtual table.
+    """
+    name, columns = table.name, []
+    for column in table.columns:
+        text = f"{column.name} {column.type.affinity}"
+        if column.type.order:
+            text += f" COLLATE as_{column.type.identifier}"
+        if column in table.partition or column in table.clustering and table.kind != STATIC:
+            text += " NOT NULL"
+        rejected = literal(INVALID) + (", '', x''" if [column] == table.partition else "")
+        columns.append(f"{text} CHECK ({column.name} NOT IN ({rejected}) OR {column.name} IS NULL"
+                       f" OR reject({column.name}))")
+    if table.kind == STATIC:  # The clustering columns can be NULL, so they cannot be in the primary key.
+        key = f"id PRIMARY KEY DEFAULT (randomblob(16)), UNIQUE ({names(table.key)})"
+    else:
+        key = f"PRIMARY KEY ({names(table.key)})"
+    this_row = match_columns(table.key, "new")
+    clear = "".join(f"UPDATE {name} SET {column.name} = NULL WHERE {this_row} AND {column.name} = {literal(EMPTY)}; "
+                    for column in table.regular if column.type.can_be_empty)
+    no_values = "".join(f" AND {column.name} IS NULL" for column in table.regular)
+    clear += f"DELETE FROM {name} WHERE NOT new.marker AND {this_row} AND NOT marker{no_values};"
+    statements = [f"CREATE TABLE {name}({', '.join(columns)}, marker DEFAULT 1, {key}) WITHOUT ROWID",
+                  f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
+                  f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {clear} END"]
+    return statements + (model_static_column(table) if table.kind == STATIC else [])
+
+
+def model_static_column(table):
+    """Returns the statements that make the column `s` behave as a static column.
+
+    A side table holds the value of each partition, and triggers copy it to every row. A partition that has a static
+    value but no rows appears as one row whose clustering columns are NULL.
+    """
+    name, side, partition = table.name, f"{table.name}_static", names(table.partition)
+    new, old = match_columns(table.partition, "new"), match_columns(table.partition, "old")
+    first = table.clustering[0].name
+    store = f"INSERT INTO {side} SELECT {names(table.partition, 'new.')}, new.s WHERE new.s IS NOT NULL"
+    return [
+        f"CREATE TABLE {side}({partition}, s)",
+        f"CREATE TRIGGER {side}_inserted AFTER INSERT ON {name} WHEN new.{first} IS NOT NULL BEGIN"
+        f" DELETE FROM {side} WHERE {new} AND new.s IS NOT NULL; {store};"
+        f" DELETE FROM {name} WHERE {new} AND {first} IS NULL;"
+        f" UPDATE {name} SET s = (SELECT s FROM {side} WHERE {new}) WHERE {new}; END",
+        f"CREATE TRIGGER {side}_updated AFTER UPDATE OF s ON {name} WHEN new.s IS NOT old.s BEGIN"
+        f" DELETE FROM {side} WHERE {new}; {store}; UPDATE {name} SET s = new.s WHERE {new};"
+        f" DELETE FROM {name} WHERE {new} AND {first} IS NULL AND s IS NULL; END",
+        f"CREATE TRIGGER {side}_deleted AFTER DELETE ON {name} WHEN NOT EXISTS (SELECT 1 FROM {name} WHERE {old}) BEGIN"
+        f" DELETE FROM {side} WHERE {old} AND old.{first} IS NULL;"
+        f" INSERT INTO {name}({partition}, s) SELECT * FROM {side} WHERE {old}; END",
+    ]
+
+
+class Schema:
+    """The tables of one seed. `steps` creates them."""
+
+    def __init__(self, rng, features):
+        self.rng, self.features = rng, features
+        # A seed uses few types and few values of each, so that keys overlap between tables and joins find rows.
+        self.key_types = [INT, rng.choice([INT, TEXT])] + rng.sample([t for t in TYPES if t.can_be_key], 2)
+        self.types = self.key_types + rng.sample(TYPES, 4)
+        self.values = {t: rng.sample(t.values[:rng.choice([6, 99])], min(6, len(t.values))) for t in TYPES}
+        self.tables = []
+        replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
+        self.steps = [Step(DEFINE, ringlet_only(cql(text))) for text in (
+            f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication}",
+            f"CREATE TYPE {KEYSPACE}.place (room text, floor int)")]
+
+        first = self.add_table(PLAIN)
+        self.add_table(PLAIN, like=first)
+        self.add_table(PLAIN, partition=[Column("p", INT, MANY_KEYS)])
+        if features.transactional_tables and rng.random() < 0.5:
+            self.add_table(TRANSACTIONAL, like=rng.choice([None, self.add_table(TRANSACTIONAL)]))
+        if rng.random() < 0.4:
+            self.add_table(COUNTERS, like=self.add_table(COUNTERS))
+        if rng.random() < 0.4:
+            self.add_table(STATIC)
+        if features.materialized_views and rng.random() < 0.5:
+            self.add_materialized_view(rng.choice(self.tables[:3]))
+        if any(table.is_imported for table in self.tables):
+            self.steps.append(Step(SESSION, ringlet_only(f"SELECT ringlet_import('{KEYSPACE}')")))
+        self.add_local_table("l0", self.tables[2].key + first.partition)
+        self.add_local_table("l1", first.key + [rng.choice(first.regular)])
+
+    def select(self, *kinds):
+        return [table for table in self.tables if table.kind in kinds]
+
+    def draw_columns(self, column_names, types, value_count):
+        chosen = [self.rng.choice(types) for _ in column_names]
+        return [Column(name, type_, self.values[type_][:value_count]) for name, type_ in zip(column_names, chosen)]
+
+    def add_table(self, kind, like=None, partition=None):
+        """Adds a Ringlet table. With `like`, it has the same key as that table."""
+        rng = self.rng
+        if like:
+            partition, clustering = like.partition, like.clustering
+        else:
+            clustering_names = rng.choice(["", "c"] if partition else ["c", "cd", "cd", "cde", "c" * (kind == STATIC)])
+            partition = partition or (self.draw_columns("p", self.key_types, 4) if rng.random() < 0.7
+                                      else self.draw_columns("pq", self.key_types, 2))
+            clustering = self.draw_columns(clustering_names, self.key_types, 7 - 2 * len(clustering_names) + 1)
+            for column in clustering:
+                column.descending = rng.random() < 0.35
+        if kind == COUNTERS:
+            regular = [Column(name, COUNTER, COUNTER.values) for name in "mn"]
+        else:
+            regular = self.draw_columns("v", [INT, TEXT], 6) + self.draw_columns("wxy"[:rng.randint(1, 3)], self.types, 6)
+        if kind == STATIC:
+            regular += self.draw_columns("s", self.key_types, 6)
+            regular[-1].static = True
+        table = Table(f"t{len(self.tables)}", kind, partition, clustering, regular)
+        self.tables.append(table)
+        self.define_table(table)
+        for column in regular:
+            if kind == PLAIN and column.type.can_be_key and rng.random() < 0.2:
+                column.indexed = True
+                self.steps.append(Step(DEFINE, ringlet_only(
+                    cql(f"CREATE INDEX ON {KEYSPACE}.{table.name} ({column.name})"))))
+        return table
+
+    def define_table(self, table):
+        columns = "".join(f"{c.name} {c.type.name}{' STATIC' * c.static}, " for c in table.columns)
+        columns += format_primary_key(table)
+        options = format_options(table)
+        if self.rng.random() < 0.4:
+            with_options = f", with={literal(options)}" if options else ""
+            statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}', {columns}"
+                          f"{with_options})"]
+        else:
+            statements = [cql(f"CREATE TABLE {KEYSPACE}.{table.name} ({columns}){' WITH ' * bool(options)}{options}")]
+            statements += self.attach_table(table)
+        self.steps.append(Step(DEFINE, either(NEXT.join(statements), NEXT.join(model_table(table)))))
+
+    def attach_table(self, table):
+        """Returns the statements that make an existing CQL table visible to SQL under its own name."""
+        arguments = self.rng.choice([None, "", f", node='{NODE}'"])
+        table.is_imported = arguments is None
+        if table.is_imported:
+            return []
+        return [f"CREATE VIRTUAL TABLE {table.name} USING ringlet({KEYSPACE}.{table.name}{arguments})"]
+
+    def add_materialized_view(self, base):
+        rng = self.rng
+        extra = rng.choice([column for column in base.regular if column.type.can_be_key])
+        key = [Column(column.name, column.type, column.values) for column in base.key + [extra]]
+        rng.shuffle(key)
+        for column in key[1:]:
+            column.descending = rng.random() < 0.35
+        regular = [Column(column.name, column.type, column.values) for column in base.regular if column is not extra]
+        view = Table("m0", MATERIALIZED, key[:1], key[1:], regular)
+        present = " AND ".join(f"{column.name} IS NOT NULL" for column in key)
+        options = format_options(view)
+        statements = [cql(f"CREATE MATERIALIZED VIEW {KEYSPACE}.m0 AS SELECT * FROM {KEYSPACE}.{base.name} WHERE"
+                          f" {present} {format_primary_key(view)}{' WITH ' * bool(options)}{options}")]
+        model = f"CREATE VIEW m0 AS SELECT * FROM {base.name} WHERE {present} AND length({key[0].name}) > 0"
+        self.steps.append(Step(DEFINE, either(NEXT.join(statements + self.attach_table(view)), model)))
+        self.tables.append(view)
+
+    def add_local_table(self, name, partners):
+        """Adds an ordinary table with a column of arbitrary affinity for each of the columns `partners`."""
+        regular = [Column(f"k{i}", column.type, column.values, self.rng.choice(LOCAL_DECLARATIONS + [column.type.affinity] * 4))
+                   for i, column in enumerate(partners)]
+        table = Table(name, LOCAL, [Column("id", INT, MANY_KEYS, "INTEGER PRIMARY KEY")], [], regular)
+        columns = ", ".join(f"{column.name} {column.declaration}".strip() for column in table.columns)
+        self.steps.append(Step(DEFINE, f"CREATE TABLE {name}({columns})"))
+        self.tables.append(table)
+        return table

@@ -1,0 +1,288 @@
+"""CQL types as SQL sees them: sample values, conversion on write, and sort order.
+
+Everything here is written from docs/sql.md and shares no code with Ringlet. The reference database calls
+`Type.convert` wherever Ringlet converts a written value, and sorts by `Type.sort_key` wherever Ringlet declares a
+collation.
+"""
+import datetime
+import decimal
+import functools
+import ipaddress
+import re
+import struct
+
+# Results of a conversion that the constraints and triggers of the reference tables act on (see schema.py).
+INVALID = b"invalid"  # Ringlet rejects the value.
+EMPTY = b"empty"  # An empty collection: it overwrites the old value and then reads as NULL.
+
+NUMBER = re.compile(r" *[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)? *$")
+TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d{3})?)?(Z|[+-]\d\d:\d\d)?)?$")
+TIME = re.compile(r"([01]\d|2[0-3]):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?$")
+UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", re.IGNORECASE)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+MILLISECOND = datetime.timedelta(milliseconds=1)
+DAY_OF_EPOCH = 2**31
+
+
+def literal(value):
+    """Returns a Python value as an SQL literal."""
+    if value is None:
+        return "NULL"
+    if isinstance(value, str):
+        return "'" + value.replace("'", "''") + "'"
+    if isinstance(value, bytes):
+        return f"x'{value.hex()}'"
+    return repr(value)
+
+
+class Type:
+    """One CQL type.
+
+    values     Canonical values, as Ringlet returns them. No two of them compare equal.
+    spellings  Other forms of those values. Ringlet accepts them in writes, and they also serve as operands.
+    aliases    Forms that Ringlet accepts in writes, but that SQLite can never consider equal to the value.
+    strays     Operands that are not values of the type, mostly of another storage class. Writing one may fail.
+    parse      Maps an SQL value to a Python value or raises ValueError; `show` maps that to the canonical value.
+    order      Maps a parsed value to a sort key, for the types that are TEXT in SQL but do not sort as text.
+    family     Columns are compared with each other only within a family.
+    """
+
+    def __init__(self, name, affinity, values, parse, show=None, *, spellings=(), aliases=(), strays=(), order=None,
+                 family=None, can_be_key=True):
+        self.name, self.affinity, self.values, self.strays = name, affinity, values, list(strays)
+        self.parse, self.show, self.order = parse, show or (lambda parsed: parsed), order
+        self.family, self.can_be_key = family or name, can_be_key
+        self.identifier = re.sub(r"\W+", "_", name).strip("_")
+        self.convert = functools.lru_cache(4096, typed=True)(self._convert)
+        self.sort_key = functools.lru_cache(4096)(self._sort_key)
+        self.spellings = self._group_by_value(spellings)
+        self.aliases = self._group_by_value(aliases)
+        self.can_be_empty = EMPTY in map(self.convert, self.strays)
+
+    def _group_by_value(self, forms):
+        return {value: [form for form in forms if self.convert(form) == value] for value in self.values}
+
+    def _convert(self, value):
+        if value is None:
+            return None
+        try:
+            return self.show(self.parse(value))
+        except (ValueError, TypeError, KeyError, OverflowError):
+            return INVALID
+
+    def _sort_key(self, text):
+        try:
+            return 0, self.order(self.parse(text))
+        except ValueError:
+            return 1, text.encode()  # Text that is not a value sorts after all values.
+
+    def collate(self, left, right):
+        left, right = self.sort_key(left), self.sort_key(right)
+        return (left > right) - (left < right)
+
+
+def require(condition):
+    if not condition:
+        raise ValueError
+
+
+def parse_decimal(value):
+    require(isinstance(value, (int, float)) or isinstance(value, str) and NUMBER.match(value))
+    return decimal.Decimal(str(value).strip())
+
+
+def parse_integer(value, low=None, high=None):
+    number = decimal.Decimal(value) if isinstance(value, float) else parse_decimal(value)
+    require(number == int(number) and (low is None or low <= number <= high))
+    return int(number)
+
+
+def parse_double(value):
+    return value if value in ("NaN", "Infinity", "-Infinity") else float(parse_decimal(value))
+
+
+def round_to_float(value):
+    return value if isinstance(value, str) else struct.unpack("f", struct.pack("f", value))[0]
+
+
+def parse_text(value):
+    require(not isinstance(value, bytes))
+    return str(value)
+
+
+def parse_ascii(value):
+    require(parse_text(value).isascii())
+    return str(value)
+
+
+def parse_boolean(value):
+    if isinstance(value, str) and value.lower() in ("true", "false"):
+        return int(value.lower() == "true")
+    return parse_integer(value, 0, 1)
+
+
+def parse_blob(value):
+    if isinstance(value, bytes):
+        return value
+    require(isinstance(value, str) and value.startswith("0x"))
+    return bytes.fromhex(value[2:])
+
+
+def parse_timestamp(value):
+    """Returns milliseconds since 1970."""
+    if not (isinstance(value, str) and TIMESTAMP.match(value)):
+        return parse_integer(value, -2**63, 2**63 - 1)
+    moment = datetime.datetime.fromisoformat(value.replace("Z", "+00:00"))
+    return (moment.replace(tzinfo=moment.tzinfo or datetime.timezone.utc) - EPOCH) // MILLISECOND
+
+
+def show_timestamp(milliseconds):
+    return (EPOCH + milliseconds * MILLISECOND).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def parse_date(value):
+    """Returns days since 1970 plus 2**31."""
+    if isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d$", value):
+        return (datetime.date.fromisoformat(value) - EPOCH.date()).days + DAY_OF_EPOCH
+    return parse_integer(value, 0, 2**32 - 1)
+
+
+def show_date(days):
+    return (EPOCH.date() + datetime.timedelta(days - DAY_OF_EPOCH)).isoformat()
+
+
+def parse_time(value):
+    """Returns nanoseconds since midnight."""
+    match = isinstance(value, str) and TIME.match(value)
+    if not match:
+        return parse_integer(value, 0, 86400 * 10**9 - 1)
+    seconds = int(match[1]) * 3600 + int(match[2]) * 60 + int(match[3])
+    return seconds * 10**9 + int((match[4] or "").ljust(9, "0"))
+
+
+def show_time(nanoseconds):
+    seconds, fraction = divmod(nanoseconds, 10**9)
+    return f"{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}.{fraction:09}"
+
+
+def parse_uuid(value):
+    if isinstance(value, str) and UUID.match(value):
+        value = bytes.fromhex(value.replace("-", ""))
+    require(isinstance(value, bytes) and len(value) == 16)
+    return value
+
+
+def parse_timeuuid(value):
+    require(parse_uuid(value)[6] >> 4 == 1)
+    return parse_uuid(value)
+
+
+def show_uuid(data):
+    return "-".join(part.hex() for part in (data[:4], data[4:6], data[6:8], data[8:10], data[10:]))
+
+
+def order_uuid(data):
+    """Cassandra's UUIDType: by version, then by time for version 1, then by unsigned bytes."""
+    version = data[6] >> 4
+    return version, (data[6:8] + data[4:6] + data[:4] + data[8:] if version == 1 else data)
+
+
+def order_timeuuid(data):
+    """Cassandra's TimeUUIDType: by time, then by signed bytes."""
+    return data[6:8] + data[4:6] + data[:4], struct.unpack("8b", data[8:])
+
+
+def parse_inet(value):
+    require(isinstance(value, str))
+    return ipaddress.ip_address(value)
+
+
+def identity(value):
+    return value
+
+
+def integer_type(name, bits):
+    low, high = -2**(bits - 1), 2**(bits - 1) - 1
+    return Type(name, "INTEGER", [1, 2, 3, 10, 0, -1, 9, 100, low, high], lambda value: parse_integer(value, low, high),
+                spellings=["1", "2", "01", "1.0", 1.0, 2.0, 3.0, "3", " 3", "10", "1e1", "0", "-1", "9", 100.0],
+                strays=[1.5, 2.5, -0.5, "2.5", "abc", "", b"1", 2**40, -2**40, 1e30, -1e30], family="number")
+
+
+def floating_type(name, show):
+    return Type(name, "REAL", [1.0, 2.0, 1.5, 10.0, 0.0, -1.0, 2.5, -0.25, 1024.0], parse_double, show,
+                spellings=[1, 2, "1", "2.0", "1.5", "1.50", 10, "1e1", 0, -1, "2.5"],
+                strays=[0.1, 1.75, 16777217, "abc", "", b"1"], family="number")
+
+
+def listed_type(name, values, spellings=None, empty=None, can_be_key=False):
+    """Returns a type whose conversion is a lookup table. `empty` is the spelling that reads back as NULL."""
+    table = {**{value: value for value in values}, **(spellings or {}), **({empty: EMPTY} if empty else {})}
+    return Type(name, "TEXT", values, table.__getitem__, spellings=list(spellings or ()),
+                strays=["abc", b"1"] + [empty] * 3 * bool(empty), can_be_key=can_be_key)
+
+
+UUIDS = ["00000002-0000-1000-8000-00000000000a", "00000001-0001-1000-8000-00000000000a",
+         "ffffffff-0000-1000-8000-00000000000a", "00000002-0000-1000-8000-0000000000fa",
+         "00000000-0000-1001-8000-00000000000a", "00000002-0000-1000-9f00-00000000000a",
+         "00000000-0000-4000-8000-00000000000b", "f0000000-0000-4000-8000-00000000000c"]
+UUID_FORMS = dict(spellings=[text.upper() for text in UUIDS], aliases=[parse_uuid(text) for text in UUIDS])
+TEXTS = ["a", "A", "1", "ab", "01", "b", "2", "a ", "10", "1.0", "B", "", "a%", "it's"]
+TEXT_FORMS = dict(spellings=[1, 2, 10, 1.0], strays=[b"a", 1.5, "aa", "é", "Ab"], family="number")
+PLACES = ['{"room": "a", "floor": 1}', '{"room": "b", "floor": null}', '{"room": null, "floor": 2}']
+
+INT = integer_type("int", 32)
+TEXT = Type("text", "TEXT", TEXTS + ["é", "日本"], parse_text, **TEXT_FORMS)
+COUNTER = Type("counter", "INTEGER", [1, 2, 3, 10, -1, -7], parse_integer, strays=[1.5, "abc"], family="number")
+TYPES = [
+    INT,
+    TEXT,
+    integer_type("tinyint", 8),
+    integer_type("smallint", 16),
+    integer_type("bigint", 64),
+    floating_type("float", round_to_float),
+    floating_type("double", None),
+    Type("ascii", "TEXT", TEXTS, parse_ascii, **TEXT_FORMS),
+    Type("varint", "TEXT", ["1", "2", "10", "9", "-1", "0", "100", "-20", "123456789012345678901234567890"],
+         parse_integer, str, spellings=[1, 2, 10, 9, -1, 0, "01", "+2", "1e1", 9.0], strays=[5, "abc", b"1", 1.5],
+         order=identity, family="number"),
+    Type("decimal", "TEXT", ["1", "2", "10", "9.5", "1.5", "-1", "0.001", "100", "-20.25", "0.10000000000000000001"],
+         parse_decimal, str, spellings=[1, 2, 10, 9.5, 1.5, -1, "01", "+2", 100], strays=[5, 2.5, "abc", b"1"],
+         order=identity, family="number"),
+    Type("boolean", "INTEGER", [0, 1], parse_boolean, spellings=["0", "1", 1.0], aliases=["true", "false", "TRUE"],
+         strays=[2, -1, 0.5, "abc", b"1"], family="number"),
+    Type("blob", "BLOB", [b"\0", b"a", b"\xff", b"\0\0", b"1", b"", b"\x7f", b"\x80", b"\xff\0"], parse_blob,
+         aliases=["0x00", "0x61", "0xff"], strays=["a", 1, 1.5, b"b"]),
+    Type("timestamp", "TEXT",
+         ["2026-01-01T00:00:00.000Z", "2026-01-02T00:00:00.000Z", "2026-01-01T00:00:00.001Z",
+          "1970-01-01T00:00:00.000Z", "1969-12-31T23:59:59.999Z", "2026-01-01T10:30:00.000Z"],
+         parse_timestamp, show_timestamp,
+         spellings=["2026-01-01", "2026-01-02", 1767225600000, 1767225600001, "2026-01-01T01:00:00+01:00", 0, -1,
+                    "2026-01-01 10:30:00", "2026-01-01T05:30:00-05:00"],
+         strays=["2025-06-01", 5, "abc", b"1"], order=identity),
+    Type("date", "TEXT", ["2026-01-01", "2026-01-02", "1970-01-01", "1969-12-31", "2024-02-29", "2026-10-01"],
+         parse_date, show_date, spellings=[DAY_OF_EPOCH, DAY_OF_EPOCH - 1, DAY_OF_EPOCH + 20454],
+         strays=["2025-06-01", "abc", b"1"], order=identity),
+    Type("time", "TEXT", ["00:00:00.000000000", "01:02:03.000000000", "01:02:03.500000000", "10:00:00.000000000",
+                          "23:59:59.999999999", "00:00:00.000000009"],
+         parse_time, show_time, spellings=["00:00:00", "01:02:03", "01:02:03.5", "10:00:00", 0, 9],
+         strays=["05:00:00", "abc", b"1"], order=identity),
+    Type("uuid", "TEXT", UUIDS, parse_uuid, show_uuid, strays=["abc", 5, b"1"], order=order_uuid, **UUID_FORMS),
+    Type("timeuuid", "TEXT", UUIDS[:6], parse_timeuuid, show_uuid, strays=["abc", 5, b"1", UUIDS[6]],
+         order=order_timeuuid, **UUID_FORMS),
+    Type("inet", "TEXT", ["10.0.0.9", "10.0.0.10", "9.1.1.1", "192.168.0.1", "::1", "2001:db8::1"], parse_inet, str,
+         spellings=["0:0:0:0:0:0:0:1", "2001:DB8::1"], strays=["10.0.0.5", "abc", b"1"],
+         order=lambda address: address.packed),
+    listed_type("duration", ["1h30m", "1mo2d3h", "2d", "10s", "-1h"], {"90m": "1h30m"}),
+    listed_type("list<int>", ["[1]", "[2, 1]", "[1, 1, 10]", "[9]"], {"[2,1]": "[2, 1]"}, empty="[]"),
+    listed_type("set<text>", ['["a"]', '["a", "b"]', '["B", "c"]'], {'["b","a","b"]': '["a", "b"]'}, empty="[]"),
+    listed_type("map<int,text>", ['{"1": "a"}', '{"2": "b", "10": "c"}', '{"1": "b", "2": ""}'],
+                {'{"10":"c","2":"b"}': '{"2": "b", "10": "c"}'}, empty="{}"),
+    listed_type("map<text,frozen<list<int>>>", ['{"a": [1]}', '{"a": [], "b": [2, 3]}'], empty="{}"),
+    listed_type("place", PLACES, {'{"room":"b"}': PLACES[1]}, empty="{}"),
+    listed_type("frozen<place>", PLACES, {'{"floor":2}': PLACES[2]}),
+    listed_type("frozen<list<int>>", ["[1]", "[9]", "[10]", "[1, 2]", "[]"], {"[1,2]": "[1, 2]"}, can_be_key=True),
+    listed_type("frozen<set<int>>", ["[1]", "[2, 10]", "[]"], {"[10,2]": "[2, 10]"}),
+    listed_type("tuple<int,text>", ['[1, "a"]', '[9, "a"]', '[10, "b"]', "[1, null]"], {'[1,"a"]': '[1, "a"]'},
+                can_be_key=True),
+    listed_type("vector<float,2>", ["[1.0, 2.5]", "[0.0, -1.0]"], {"[1,2.5]": "[1.0, 2.5]"}),
+]

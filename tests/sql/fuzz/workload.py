@@ -1,0 +1,146 @@
+"""The history of one seed: a schema, initial rows, and then random statements, transactions and maintenance."""
+import random
+
+from queries import Source
+from schema import COUNTERS, LOCAL, MATERIALIZED, PLAIN, STATIC, TRANSACTIONAL, VIEW, Schema, Table, names
+from script import ACTION, CONTENTS, DEFINE, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step, optional, ringlet_only
+from values import literal
+from writes import WriteBuilder
+
+CHECK_INTERVAL = 100  # Statements between comparisons of all tables.
+REMEMBERED_MAX = 40  # Statements with parameters that are kept to be run again. The drivers cache more than this.
+
+
+class Workload:
+    """Generates steps. Each step must be run before the next is requested, because a failure can end a transaction.
+
+    `harness` tells whether a transaction is open and whether the last step failed. At most one connection is in a
+    transaction, and the other only reads meanwhile: the isolation of concurrent writers differs by design.
+    """
+
+    def __init__(self, seed, features, harness):
+        self.rng, self.harness = random.Random(seed), harness
+        self.schema = Schema(self.rng, features)
+        self.stored = self.schema.select(PLAIN, TRANSACTIONAL, STATIC, COUNTERS, MATERIALIZED, LOCAL)
+        self.targets = self.schema.select(PLAIN, TRANSACTIONAL, STATIC) * 2 + self.schema.select(LOCAL)
+        self.counters = self.schema.select(COUNTERS)
+        self.remembered = []
+        self.count = 0
+
+    def builder(self, in_transaction=False, can_bind=True):
+        return WriteBuilder(self.rng, self.schema, in_transaction, can_bind)
+
+    def generate(self, statement_count):
+        rng = self.rng
+        yield from self.schema.steps
+        yield from self.fill_tables()
+        yield from self.define_view_and_triggers()
+        next_check = CHECK_INTERVAL
+        while self.count < statement_count:
+            connection, chance = int(rng.random() < 0.25), rng.random()
+            if chance < 0.04:
+                yield from self.run_transaction(connection)
+            elif chance < 0.046:
+                command = rng.choice(["flush", "flush", "compact"])
+                yield Step(NODETOOL, ringlet_only(f"SELECT ringlet_nodetool('{command}', '{KEYSPACE}')"))
+            elif chance < 0.048:
+                yield Step(REOPEN, "")
+            else:
+                yield from self.run_statement(connection, self.targets + self.counters, False)
+            if self.count >= next_check:
+                next_check = self.count + CHECK_INTERVAL
+                yield from self.check_tables(self.stored, connection)
+        yield from self.delete_counters()
+        yield from self.check_tables(self.stored, 0)
+
+    def fill_tables(self):
+        for table in self.stored:
+            builder = self.builder(can_bind=False)
+            if table.kind == LOCAL:
+                yield Step(*builder.insert_local(table, 25))
+            elif table.kind != MATERIALIZED:
+                for _ in range(4):
+                    yield Step(*builder.insert_values(table, 6))
+
+    def define_view_and_triggers(self):
+        """Defines an SQL view of a Ringlet table, and triggers on a local table that read and write Ringlet tables."""
+        rng, schema = self.rng, self.schema
+        # Only temporary views and triggers can refer to the attached schema of ringlet_import.
+        temporary = rng.random() < 0.3 or any(table.is_imported for table in schema.tables)
+        kind, create = (SESSION, "CREATE TEMP") if temporary else (DEFINE, "CREATE")
+        base = rng.choice(schema.select(PLAIN))
+        builder = self.builder(True, can_bind=False)
+        source = builder.add_source(base)
+        condition = optional(" AND " + builder.term(source, [source], 2)) if rng.random() < 0.5 else ""
+        yield Step(kind, f"{create} VIEW v0 AS SELECT {names(base.columns)} FROM {source.clause}"
+                         f" WHERE {ringlet_only('allow_filtering = ')}1{condition}")
+        schema.tables.append(Table("v0", VIEW, base.partition, base.clustering, base.regular))
+
+        events = schema.select(LOCAL)[1]
+        for event, row in ("INSERT", "new"), ("DELETE", "old"):
+            if rng.random() < 0.6:
+                builder = self.builder(True, can_bind=False)
+                builder.trigger_row = Source(events, row)
+                body = [builder.write(rng.choice(schema.select(PLAIN)))[1] for _ in range(2)]
+                yield Step(kind, f"{create} TRIGGER on_{event.lower()} AFTER {event} ON {events.name} BEGIN"
+                                 f" {optional(body[0] + '; ')}{body[1]}; END")
+
+    def run_statement(self, connection, targets, in_transaction):
+        """Yields a query, or a write to one of `targets`. A failed write is followed by a check of its table."""
+        rng = self.rng
+        self.count += 1
+        step = None
+        if self.remembered and rng.random() < 0.35:
+            earlier, builder, table = rng.choice(self.remembered)
+            if (table is None or table in targets) and not (in_transaction and builder.needs_autocommit):
+                step = Step(earlier.kind, earlier.template, None, connection, (earlier.ringlet, earlier.reference))
+        if not step:
+            builder = self.builder(in_transaction)
+            table = rng.choice(targets) if targets and rng.random() < (0.55 if in_transaction else 0.35) else None
+            step = Step(*(builder.write(table) if table else builder.query()), None, connection)
+            if builder.parameters:
+                self.remembered = self.remembered[-REMEMBERED_MAX:] + [(step, builder, table)]
+        step.parameters = {name: draw() for name, draw in builder.parameters.items()}
+        yield step
+        if table and self.harness.last_step_failed and not (in_transaction and table.kind == TRANSACTIONAL):
+            yield from self.check_tables([table], connection)
+
+    def run_transaction(self, connection):
+        rng = self.rng
+        # A transaction writes either counters or other tables.
+        targets = self.counters if self.counters and rng.random() < 0.2 else self.targets
+        if rng.random() < 0.1:
+            targets = []
+        begin = rng.choice(["BEGIN", "BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT outermost"])
+        yield Step(ACTION, begin, None, connection)
+        savepoints = []
+        for _ in range(rng.choice([2, 4, 8, 16, 30])):
+            chance = rng.random()
+            if not self.harness.in_transaction(connection):
+                break
+            if chance < 0.1:
+                savepoints.append(f"s{len(savepoints)}")
+                yield Step(ACTION, f"SAVEPOINT {savepoints[-1]}", None, connection)
+            elif chance < 0.22 and savepoints:
+                index, release = rng.randrange(len(savepoints)), rng.random() < 0.4
+                yield Step(ACTION, f"{'RELEASE' if release else 'ROLLBACK TO'} {savepoints[index]}", None, connection)
+                del savepoints[index + (not release):]
+            elif chance > 0.92:
+                yield from self.run_statement(1 - connection, [], False)
+            else:
+                yield from self.run_statement(connection, targets, True)
+        if self.harness.in_transaction(connection):
+            commit = "RELEASE outermost" if begin.startswith("SAVEPOINT") else "COMMIT"
+            yield Step(ACTION, commit if rng.random() < 0.8 else "ROLLBACK", None, connection)
+        yield from self.check_tables(list(dict.fromkeys(targets)), rng.choice([0, 1]))
+
+    def delete_counters(self):
+        """Deletes counters only at the end, because the value of a counter that is used again is unspecified."""
+        for table in self.counters:
+            where = " AND ".join(f"{column.name} = {literal(self.rng.choice(column.values))}" for column in table.partition)
+            yield Step(WRITE, f"DELETE FROM {table.name} WHERE {where}")
+
+    def check_tables(self, tables, connection):
+        for table in tables:
+            where = ringlet_only(" WHERE allow_filtering = 1") if table.is_ringlet else ""
+            yield Step(CONTENTS, f"SELECT {names(table.columns)} FROM {table.name}{where}", None, connection)

@@ -1,0 +1,239 @@
+"""Random INSERT, UPDATE and DELETE statements, in SQL and in CQL.
+
+The effect of every statement is independent of the order in which SQLite visits the rows of a table, because that
+order differs between the two databases.
+"""
+from queries import SMALL_INTEGERS, QueryBuilder, Source
+from schema import COUNTERS, LOCAL, PLAIN, STATIC, TRANSACTIONAL, names
+from script import ACTION, KEYSPACE, NEXT, WRITE, either, optional, reference_only, ringlet_only
+from values import literal
+
+INSERT_CONFLICTS = [""] * 8 + [" OR REPLACE", " OR REPLACE", " OR IGNORE", " OR IGNORE", " OR FAIL", " OR ABORT",
+                               " OR ROLLBACK"]
+UPDATE_CONFLICTS = ["", "", " OR REPLACE", " OR IGNORE", " OR ABORT", " OR ROLLBACK"]
+
+
+def convert(column, expression):
+    """Makes the reference convert a written value as Ringlet does."""
+    return f"{reference_only(f'as_{column.type.identifier}(')}{expression}{reference_only(')')}"
+
+
+def upsert_clause(table, columns):
+    """Returns the clause that gives a reference INSERT Ringlet's meaning: NULL leaves a column, and counters add."""
+    form = "{0} = coalesce(excluded.{0} + {0}, excluded.{0}, {0})" if table.kind == COUNTERS else \
+        "{0} = coalesce(excluded.{0}, {0})"
+    assignments = [form.format(column.name) for column in columns if column in table.regular] + ["marker = 1"]
+    return reference_only(f" ON CONFLICT ({names(table.key)}) DO UPDATE SET {', '.join(assignments)}")
+
+
+class WriteBuilder(QueryBuilder):
+    """Builds one write. Each form takes the target table and returns the kind of step and the template."""
+
+    trigger_row = None  # In the body of a trigger, the Source for `new` or `old`.
+
+    def draw_value(self, table, column, stray_rate):
+        value, chance = self.pick(column.values), self.random()
+        if chance < stray_rate:
+            # Ringlet gives a NULL clustering key a meaning of its own in a table with static columns.
+            return self.pick(column.type.strays + [None] * 3 * (table.kind in (PLAIN, TRANSACTIONAL)))
+        if chance < 0.2:
+            return self.pick(column.type.spellings.get(value, []) + column.type.aliases.get(value, []) or [value])
+        if chance > 0.85 and column in table.regular and table.kind != COUNTERS:
+            return self.pick(column.type.strays[2:] + [None]) if column.type.can_be_empty else None
+        return value
+
+    def value(self, table, column, stray_rate=0.0):
+        if self.trigger_row and self.random() < 0.7:
+            if partner := self.find_partner(column, [self.trigger_row], same_type=True):
+                return convert(column, partner)
+        return convert(column, self.emit(lambda: self.draw_value(table, column, stray_rate)))
+
+    def target(self, table):
+        return Source(table, table.name)  # A trigger cannot give its target an alias.
+
+    def where_for_write(self, source, required=()):
+        return self.where(source, [self.trigger_row] if self.trigger_row else (), required)
+
+    def match_key(self, source, columns):
+        return [f"{source.prefix}{column.name} = {self.operand(column, 0)}" for column in columns]
+
+    # INSERT.
+
+    def begin_insert(self, table):
+        """Returns the columns, the text before the rows and the text after them."""
+        conflict = "" if table.kind == COUNTERS else self.pick(INSERT_CONFLICTS)
+        columns = table.key + (table.regular if self.random() < 0.6 else self.pick_some(table.regular, 3))
+        head = f"INSERT{conflict} INTO {table.name}({names(columns)}"
+        return columns, head, upsert_clause(table, columns) if conflict in ("", " OR ABORT") else ""
+
+    def insert_values(self, table, row_count=None):
+        columns, head, tail = self.begin_insert(table)
+        ttl = table.kind != COUNTERS and self.random() < 0.05
+        rows = []
+        for _ in range(row_count or self.pick([1, 1, 1, 2, 3, 6])):
+            # A row has at most one invalid value, because it is unspecified which of two errors is reported.
+            suspect = self.pick(columns) if self.random() < 0.06 and not row_count else None
+            values = ", ".join([self.value(table, column, 0.7 * (column is suspect)) for column in columns])
+            rows.append(f"({values}{ringlet_only(', 86400') * ttl})")
+        text = "".join(optional(row + ", ") for row in rows[:-1]) + rows[-1]
+        return WRITE, f"{head}{ringlet_only(', ttl') * ttl}) VALUES {text}{tail}"
+
+    def insert_select(self, table):
+        columns, head, tail = self.begin_insert(table)
+        source = self.add_source(local_rate=1)
+        values, required = [], []
+        for column in columns:
+            partner = self.find_partner(column, [source], same_type=True) if self.random() < 0.8 else None
+            if partner and (table.kind == COUNTERS or column in table.key and (
+                    table.kind == STATIC or column is not table.key[-1])):
+                required.append(f"{partner} IS NOT NULL")
+            values.append(convert(column, partner) if partner else self.value(table, column))
+        return WRITE, (f"{head}) SELECT {', '.join(values)} FROM {source.clause} WHERE"
+                       f" {self.where(source, required=required)} ORDER BY {self.total_order(source)}"
+                       f" LIMIT {self.pick([2, 5, 20])}{tail}")
+
+    # UPDATE and DELETE.
+
+    def new_value(self, source, column):
+        table, name, chance = source.table, source.prefix + column.name, self.random()
+        if table.kind == COUNTERS:  # Assigning NULL would delete the counter, which must not be used afterwards.
+            return f"coalesce({name}, 0) + {self.emit(lambda: self.pick(column.values))}"
+        if column.static or chance < 0.6:
+            return self.value(table, column, 0.03)
+        if chance < 0.8 and column.type.name in SMALL_INTEGERS:  # This can overflow in any row.
+            return convert(column, f"{name} {self.pick(['+ 1', '- 1', '* 2', '/ 2.0'])}")
+        if chance < 0.8 and column.type.name == "text":
+            return convert(column, self.pick([f"substr({name} || 'b', 1, 2)", f"upper({name})"]))
+        return convert(column, self.find_partner(column, [source], same_type=True))
+
+    def assign(self, source):
+        """Returns assignments to regular columns and the terms that they require."""
+        table = source.table
+        columns = self.pick_some(table.regular, 2)
+        assignments = [f"{column.name} = {self.new_value(source, column)}" for column in columns]
+        # The row that stands for a partition with only a static value has no other columns to assign.
+        if table.kind == STATIC and not all(column.static for column in columns):
+            return assignments, [f"{source.prefix}{table.clustering[0].name} IS NOT NULL"]
+        return assignments, []
+
+    def order_and_limit(self, source):
+        if self.schema.features.limit_on_writes and not self.trigger_row and self.random() < 0.15:
+            return optional(f" ORDER BY {self.total_order(source)}{self.limit()}")
+        return ""
+
+    def update(self, table):
+        source = self.target(table)
+        assignments, required = self.assign(source)
+        if self.random() < 0.3:
+            source.single_partition = True
+            where = " AND ".join(self.match_key(source, table.key) + required)
+        else:
+            where = self.where_for_write(source, required)
+        conflict = self.pick(UPDATE_CONFLICTS + [" OR FAIL"]) if self.random() < 0.2 else ""
+        return WRITE, (f"UPDATE{conflict} {table.name} SET {', '.join(assignments)} WHERE {where}"
+                       f"{self.order_and_limit(source)}")
+
+    def update_key(self, table):
+        """Moves rows from one value of a key column to another, so no row can collide with another moving row."""
+        if table.kind in (STATIC, COUNTERS):
+            return self.update(table)
+        source, column = self.target(table), self.pick(table.key)
+        if self.random() < 0.5:
+            conflict = self.pick(UPDATE_CONFLICTS + [" OR FAIL"])
+            where = " AND ".join(self.match_key(source, table.key))
+        else:
+            conflict = self.pick(UPDATE_CONFLICTS)
+            where = self.where_for_write(source, self.match_key(source, [column]))
+        assignments = f"{column.name} = {self.value(table, column, 0.05)}"
+        if self.random() < 0.3:
+            other = self.pick(table.regular)
+            assignments += optional(f", {other.name} = {convert(other, literal(self.pick(other.values + [None])))}")
+        return WRITE, f"UPDATE{conflict} {table.name} SET {assignments} WHERE {where}"
+
+    def update_from(self, table):
+        """Joins each target row with at most one row, because SQLite does not specify which of several it uses."""
+        source, other = self.target(table), self.add_source()
+        column, assigned = self.pick(table.key), self.pick(table.regular)
+        partner = self.find_partner(column, [other], same_type=True)
+        if not partner or self.trigger_row:
+            return self.update(table)
+        assignments, required = self.assign(source)
+        new_value = self.find_partner(assigned, [other], same_type=True)
+        if table.kind == COUNTERS:
+            assignments = [f"{assigned.name} = coalesce({assigned.name}, 0) + joined.total"]
+        elif new_value and table.kind != STATIC:
+            assignments = [f"{assigned.name} = {convert(assigned, 'joined.highest')}"]
+        joined = (f"SELECT {partner} AS k, count(*) AS total, max({new_value or 1}) AS highest FROM {other.clause}"
+                  f" WHERE {self.where(other, depth=1)} GROUP BY 1")
+        required.append(f"{source.prefix}{column.name} = joined.k")
+        where = required[-1] if [column] == table.partition and len(required) == 1 else \
+            self.where(source, required=required, depth=1)
+        return WRITE, f"UPDATE {table.name} SET {', '.join(assignments)} FROM ({joined}) joined WHERE {where}"
+
+    def delete(self, table):
+        if table.kind == COUNTERS:  # A deleted counter must not be used again; see Workload.delete_counters.
+            return self.update(table)
+        source = self.target(table)
+        if self.random() < 0.4:
+            return WRITE, f"DELETE FROM {table.name} WHERE {' AND '.join(self.match_key(source, table.key))}"
+        where = self.where_for_write(source, [self.term(source, [source])])
+        return WRITE, f"DELETE FROM {table.name} WHERE {where}{self.order_and_limit(source)}"
+
+    # CQL. These statements store what SQL cannot: rows without a marker, and range and partition tombstones.
+
+    def call_cql(self, table, text, values):
+        # ringlet_cql takes part in a transaction only after an SQL statement has written to a Ringlet table.
+        enlist = f"DELETE FROM {table.name} WHERE 0{NEXT}" if self.in_transaction else ""
+        return f"{enlist}SELECT ringlet_cql('{text}', {', '.join(map(literal, values))})"
+
+    def draw_key(self, columns):
+        return [self.pick([value for value in column.values if value not in ("", b"")]) for column in columns]
+
+    def update_in_cql(self, table):
+        if table.kind != PLAIN or self.trigger_row:
+            return self.update(table)
+        column = self.pick(table.regular)
+        value, key = self.pick(column.values + [None]), self.draw_key(table.key)
+        where = " AND ".join(f"{part.name} = ?" for part in table.key)
+        return ACTION, either(
+            self.call_cql(table, f"UPDATE {KEYSPACE}.{table.name} SET {column.name} = ? WHERE {where}", [value] + key),
+            f"INSERT INTO {table.name}({names(table.key + [column])}, marker) VALUES"
+            f" ({', '.join(map(literal, key + [value]))}, 0) ON CONFLICT DO UPDATE SET {column.name} = {literal(value)}")
+
+    def delete_in_cql(self, table):
+        if table.kind != PLAIN or self.trigger_row:
+            return self.delete(table)
+        columns = table.key[:len(table.partition) + int(self.random() * (len(table.clustering) + 1))]
+        operators = ["="] * len(columns)
+        if columns[-1] in table.clustering and "<" not in columns[-1].type.name:  # SQL orders collections as text.
+            operators[-1] = self.pick(["=", "<", "<=", ">", ">="])
+        where = " AND ".join(f"{column.name} {operator} {{}}" for column, operator in zip(columns, operators))
+        key = self.draw_key(columns)
+        return ACTION, either(self.call_cql(table, f"DELETE FROM {KEYSPACE}.{table.name} WHERE {where.replace('{}', '?')}", key),
+                              f"DELETE FROM {table.name} WHERE {where.format(*map(literal, key))}")
+
+    # Local tables.
+
+    def insert_local(self, table, row_count=None):
+        rows = [f"({self.operands(table.regular, 0.08)})" for _ in range(row_count or self.pick([1, 1, 2, 3]))]
+        return WRITE, (f"INSERT INTO {table.name}({names(table.regular)}) VALUES"
+                       f" {''.join(optional(row + ', ') for row in rows[:-1])}{rows[-1]}")
+
+    def write_local(self, table):
+        chance = self.random()
+        if chance < 0.6:
+            return self.insert_local(table)
+        if chance < 0.8:  # Keeps the table small.
+            return WRITE, f"DELETE FROM {table.name} WHERE id > 30 OR id = {self.operand(table.key[0], 0)}"
+        source, column, inner = self.target(table), self.pick(table.regular), self.add_source()
+        partner = self.find_partner(column, [inner], same_type=True)
+        if not partner:
+            return self.insert_local(table)
+        return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce((SELECT max({partner}) FROM {inner.clause}"
+                       f" WHERE {self.where(inner, [source], depth=1)}), {column.name}) WHERE id % 8 = {int(chance * 800) % 8}")
+
+    WRITE_FORMS = ([insert_values] * 12 + [insert_select] * 2 + [update] * 6 + [update_key] * 2 + [update_from] * 2
+                   + [delete] * 3 + [update_in_cql, delete_in_cql])
+
+    def write(self, table):
+        return self.write_local(table) if table.kind == LOCAL else self.pick(self.WRITE_FORMS)(self, table)
