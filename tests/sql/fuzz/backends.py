@@ -35,9 +35,6 @@ class Standalone:
     def run_nodetool(self, connection, sql):
         connection.execute(sql).fetchall()
 
-    def await_schema(self, connection):
-        pass
-
     def close(self):
         pass
 

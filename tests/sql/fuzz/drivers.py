@@ -1,6 +1,7 @@
 """One interface to the two Python bindings of SQLite. A process must load only one, as each has its own SQLite."""
 
 CACHED_STATEMENTS = 256
+VFS = "unix-excl"  # Only this process opens the files, so locking them for each statement would be wasted time.
 
 
 class Sqlite3Driver:
@@ -11,7 +12,8 @@ class Sqlite3Driver:
         self.module, self.error, self.version = sqlite3, sqlite3.Error, sqlite3.sqlite_version
 
     def open(self, path):
-        return self.module.connect(path, timeout=0, isolation_level=None, cached_statements=CACHED_STATEMENTS)
+        return self.module.connect(f"file:{path}?vfs={VFS}", uri=True, timeout=0, isolation_level=None,
+                                   cached_statements=CACHED_STATEMENTS)
 
     def create_function(self, connection, name, function):
         connection.create_function(name, 1, function, deterministic=True)
@@ -25,7 +27,7 @@ class ApswDriver:
         self.module, self.error, self.version = apsw, (apsw.Error, ValueError), apsw.sqlite_lib_version()
 
     def open(self, path):
-        return self.module.Connection(path, statementcachesize=CACHED_STATEMENTS)
+        return self.module.Connection(path, vfs=VFS, statementcachesize=CACHED_STATEMENTS)
 
     def create_function(self, connection, name, function):
         connection.create_scalar_function(name, function, 1, deterministic=True)

@@ -5,7 +5,7 @@ import re
 import shutil
 import tempfile
 
-from script import (CONTENTS, DEFINE, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN, SESSION, SUBSET, WRITE)
+from script import CONTENTS, DEFINE, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN, SESSION, SUBSET, WRITE
 from values import COUNTER, TYPES
 
 # Errors with which Ringlet declines a valid statement, as docs/sql.md describes. The reference then skips it.
@@ -17,7 +17,7 @@ REFUSAL = re.compile("|".join([
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
 EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value")
 PROGRESS_INTERVAL = 1_000_000  # Instructions of SQLite's virtual machine.
-PROGRESS_CALLS_MAX = 100  # A statement that runs longer is considered endless and is interrupted.
+PROGRESS_CALLS_MAX = 30  # A statement that runs longer is considered endless and is interrupted.
 
 
 class Difference(Exception):

@@ -12,6 +12,7 @@ RANGES = ["<", "<=", ">", ">="]
 COLLATIONS = [" COLLATE NOCASE", " COLLATE NOCASE", " COLLATE RTRIM", " COLLATE BINARY"]
 PATTERNS = ["LIKE 'a%'", "LIKE 'A_'", "LIKE '1%'", "LIKE '%0%'", "NOT LIKE 'a'", "LIKE '2026-01%'", "GLOB 'a*'",
             "GLOB '1*'", "GLOB '[0-9]*'", "GLOB '2026-01-01*'", "LIKE 'a!%' ESCAPE '!'"]
+JOINS = ["JOIN", "JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "CROSS JOIN", "RIGHT JOIN", "FULL JOIN"]
 SMALL_INTEGERS = ("tinyint", "smallint", "int", "counter")
 
 
@@ -37,7 +38,7 @@ class QueryBuilder:
     def __init__(self, rng, schema, in_transaction, can_bind=True):
         self.rng, self.random, self.schema = rng, rng.random, schema
         self.in_transaction = in_transaction
-        self.bind_rate = 0.7 if can_bind and rng.random() < 0.4 else 0
+        self.bind_rate = 0.7 if can_bind and rng.random() < 0.5 else 0
         self.parameters = {}
         self.needs_autocommit = False
         self.alias_count = 0
@@ -49,11 +50,11 @@ class QueryBuilder:
         return self.rng.sample(items, 1 + int(self.random() * min(most, len(items))))
 
     def add_source(self, table=None, local_rate=0.0):
+        """Returns a Source for `table` or for a random table. A local table is accepted at the rate given."""
         while table is None:
             table = self.pick(self.schema.tables)
-            # A materialized view does not reflect the writes of an open transaction.
-            if table.kind == MATERIALIZED and self.in_transaction or (
-                    not table.is_ringlet and table.kind == LOCAL and self.random() >= local_rate):
+            is_stale = table.kind == MATERIALIZED and self.in_transaction  # It lacks the transaction's writes.
+            if is_stale or table.kind == LOCAL and self.random() >= local_rate:
                 table = None
         self.needs_autocommit |= table.kind == MATERIALIZED
         self.alias_count += 1
@@ -92,25 +93,27 @@ class QueryBuilder:
 
     # Conditions.
 
+    def allow_scan(self, source):
+        self.needs_autocommit |= source.table.kind == TRANSACTIONAL
+        return either(f"{source.prefix}allow_filtering = 1", "1")
+
     def restrict(self, source, outer=()):
         """Returns terms that let Ringlet read the table: a partition key, an indexed value or permission to scan."""
         table, prefix, chance = source.table, source.prefix, self.random()
         if not table.is_ringlet:
             return []
         must_use_key = table.kind == TRANSACTIONAL and self.in_transaction
-        scan = either(f"{prefix}allow_filtering = 1", "1")
         if outer and chance < 0.7 and not must_use_key:
             self.needs_autocommit |= table.kind == TRANSACTIONAL
             terms = [self.equate(prefix + column.name, self.find_partner(column, outer) or self.operand(column, 0))
                      for column in table.partition]
-            return terms + [scan] * (self.random() < 0.8)
+            return terms + [self.allow_scan(source)] * (self.random() < 0.8)
         if chance > 0.7 and not must_use_key:
-            self.needs_autocommit |= table.kind == TRANSACTIONAL
             indexed = [column for column in table.regular if column.indexed]
             if indexed and chance > 0.85:
                 column = self.pick(indexed)
                 return [f"{prefix}{column.name} = {self.operand(column, 0.04)}"]
-            return [scan]
+            return [self.allow_scan(source)]
         chance = self.random()
         if chance < 0.65:
             source.single_partition = True
@@ -148,7 +151,8 @@ class QueryBuilder:
         if chance < 0.72:
             return f"{name} {self.pick(PATTERNS)}"
         if chance < 0.79:
-            columns = table.clustering if len(table.clustering) > 1 and chance < 0.76 else [column, self.pick(table.columns)]
+            is_slice = len(table.clustering) > 1 and self.random() < 0.6
+            columns = table.clustering if is_slice else [column, self.pick(table.columns)]
             return f"({source.list_columns(columns)}) {self.pick(RANGES + ['=', '<>'])} ({self.operands(columns)})"
         if chance < 0.83:  # Two constraints on one column.
             return f"{self.compare(name, self.operand(column))} AND {self.compare(name, self.operand(column))}"
@@ -177,9 +181,8 @@ class QueryBuilder:
         inner = self.add_source(local_rate=1)
         partner = self.find_partner(column, [inner])
         if chance < 0.4 or not partner:
-            where = self.where(inner, scope, depth=depth)
-            return f"{self.pick(['', '', 'NOT '])}EXISTS (SELECT 1 FROM {inner.clause} WHERE {where})"
-        rest = f"FROM {inner.clause} WHERE {self.where(inner, scope if self.random() < 0.2 else (), depth=depth)}"
+            return f"{self.pick(['', '', 'NOT '])}EXISTS (SELECT 1 {self.from_where(inner, scope, depth)})"
+        rest = self.from_where(inner, scope if self.random() < 0.2 else (), depth)
         if chance < 0.55:
             other = self.pick(source.table.columns)
             if second := self.find_partner(other, [inner]):
@@ -190,26 +193,35 @@ class QueryBuilder:
         return f"{name} {self.pick(COMPARISONS)} (SELECT {self.pick(['min', 'max'])}({partner}) {rest})"
 
     def conjoin(self, required, extra):
-        """Joins terms with AND in a random order. The shrinker may delete those in `extra`."""
-        before = [optional(term + " AND ") for term in extra[::2] if self.random() < 0.5]
-        after = [optional(" AND " + term) for term in extra if optional(term + " AND ") not in before]
-        return "".join(before) + (" AND ".join(required) or "1") + "".join(after)
+        """Joins terms with AND. Each term of `extra` comes before or after the others and is optional."""
+        text = " AND ".join(required) or "1"
+        for term in extra:
+            text = optional(term + " AND ") + text if self.random() < 0.3 else text + optional(" AND " + term)
+        return text
+
+    def slice_terms(self, source):
+        """Returns equalities on a prefix of the clustering columns, and a range on the next one."""
+        columns = source.table.clustering[:1 + int(self.random() * len(source.table.clustering))]
+        operators = ["="] * (len(columns) - 1) + [self.pick(RANGES + ["="])]
+        return [f"{source.prefix}{column.name} {operator} {self.operand(column, 0.06)}"
+                for column, operator in zip(columns, operators)]
 
     def where(self, source, outer=(), required=(), depth=0):
         table, scope = source.table, [source, *outer]
         terms = self.restrict(source, outer) + list(required)
         extra = [self.term(source, scope, depth) for _ in range(self.pick([0, 0, 0, 1, 1, 1, 2]))]
-        if table.clustering and self.random() < 0.25:  # A slice: equalities on a prefix, then a range.
-            count = int(self.random() * len(table.clustering))
-            extra += [f"{source.prefix}{column.name} = {self.operand(column, 0.02)}" for column in table.clustering[:count]]
-            column = table.clustering[count]
-            extra.append(f"{source.prefix}{column.name} {self.pick(RANGES + ['='])} {self.operand(column)}")
-        if depth == 0 and self.random() < 0.02:  # SQLite treats constraints beyond the 16th differently.
-            padding = [f"{source.prefix}{self.pick(table.key).name} <> x'ee{i:02}'" for i in range(self.pick([14, 16, 34]))]
-            return "".join(optional(term + " AND ") for term in padding) + self.conjoin(terms, extra)
-        return self.conjoin(terms, extra)
+        if table.clustering and self.random() < 0.25:
+            extra += self.slice_terms(source)
+        padding = ""
+        if depth == 0 and self.random() < 0.02:  # SQLite treats constraints beyond the 16th or 32nd differently.
+            for i in range(self.pick([14, 16, 34])):
+                padding += optional(f"{source.prefix}{self.pick(table.key).name} <> x'ee{i:02}' AND ")
+        return padding + self.conjoin(terms, extra)
 
     # Clauses.
+
+    def from_where(self, source, outer=(), depth=0):
+        return f"FROM {source.clause} WHERE {self.where(source, outer, depth=depth)}"
 
     def total_order(self, source):
         """Returns an ORDER BY list under which no two selected rows of `source` tie."""
@@ -237,19 +249,15 @@ class QueryBuilder:
         if chance < 0.3:
             return ROWS, query
         if chance < 0.5:
-            return SUBSET, query + self.limit() + reference_only(NEXT) + self.copy_for_reference(query)
+            return SUBSET, query + self.limit() + reference_only(NEXT + split_template(query)[1])
         return ORDERED, f"{query} ORDER BY {order}{optional(self.limit()) if chance < 0.85 else ''}"
-
-    @staticmethod
-    def copy_for_reference(template):
-        return reference_only(split_template(template)[1])
 
     # Queries. Each returns the kind of step and the template.
 
     def select_rows(self):
         source = self.add_source()
         columns = source.list_columns(self.pick_some(source.table.columns, 4))
-        return self.finish(f"SELECT {columns} FROM {source.clause} WHERE {self.where(source)}", self.total_order(source))
+        return self.finish(f"SELECT {columns} {self.from_where(source)}", self.total_order(source))
 
     def select_page(self):
         """Keyset pagination."""
@@ -273,29 +281,28 @@ class QueryBuilder:
             terms.append(f"{column.name} = {either(literal(alias), literal(value))}")
         return ROWS, f"SELECT {names(source.table.columns)} FROM {source.table.name} WHERE {' AND '.join(terms)}"
 
+    def join_terms(self, source, scope):
+        """Returns terms for ON that let Ringlet read `source` and that relate it to an earlier source if possible."""
+        terms = self.restrict(source, scope)
+        if not any(other.prefix in term for other in scope for term in terms):
+            column = self.pick(source.table.columns)
+            partner = self.find_partner(column, scope) or self.operand(column, 0)
+            terms.append(self.equate(source.prefix + column.name, partner))
+        return terms
+
     def select_join(self):
         first = self.add_source(self.pick(self.schema.select(LOCAL)) if self.random() < 0.5 else None)
-        scope, clause = [first], first.clause
-        required, preserves_first = self.restrict(first), True
+        scope, clause, required = [first], first.clause, self.restrict(first)
         for _ in range(self.pick([1, 1, 1, 2])):
-            source = self.add_source(local_rate=0.5)
-            join = self.pick(["JOIN", "JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "CROSS JOIN", "RIGHT JOIN", "FULL JOIN"])
-            if join[0] in "RF" and self.in_transaction and TRANSACTIONAL in [s.table.kind for s in scope + [source]]:
-                join = "LEFT JOIN"
-            terms = self.restrict(source, scope)
-            if not any(other.prefix in term for other in scope for term in terms):
-                column = self.pick(source.table.columns)
-                terms.append(self.equate(source.prefix + column.name,
-                                         self.find_partner(column, scope) or self.operand(column, 0)))
-            if join[0] in "RF":  # These joins read both sides completely.
-                terms += [either(f"{s.prefix}allow_filtering = 1", "1") for s in scope + [source]
-                          if s.table.is_ringlet and s is source]
-                self.needs_autocommit |= TRANSACTIONAL in [s.table.kind for s in scope + [source]]
-                if preserves_first and len(scope) == 1 and first.table.is_ringlet:
-                    terms.append(either(f"{first.prefix}allow_filtering = 1", "1"))
-                    required, first.single_partition = [], False
-                preserves_first = False
+            source, join = self.add_source(local_rate=0.5), self.pick(JOINS)
+            terms = self.join_terms(source, scope)
             scope.append(source)
+            if join in ("RIGHT JOIN", "FULL JOIN"):  # These read both sides completely.
+                if self.in_transaction and any(other.table.kind == TRANSACTIONAL for other in scope):
+                    join = "LEFT JOIN"
+                else:
+                    terms += [self.allow_scan(other) for other in (first, source) if other.table.is_ringlet]
+                    required = required if self.random() < 0.3 else []
             extra = [self.term(source, scope, 1)] if self.random() < 0.3 else []
             clause += f" {join} {source.clause} ON {self.conjoin(terms, extra)}"
         extra = [self.term(self.pick(scope), scope, 1) for _ in range(self.pick([0, 0, 1]))]
@@ -306,14 +313,13 @@ class QueryBuilder:
             return ROWS, f"SELECT traced({scope[-1].prefix}{scope[-1].table.key[0].name}), {columns} {rest}"
         if chance < 0.3 or len(scope) > 2 and chance < 0.7:
             return ROWS, f"SELECT count(*), count({scope[-1].prefix}{self.pick(scope[-1].table.columns).name}) {rest}"
-        # A key can be NULL both in an unmatched row and in the row of a static value, so order by the output too.
         order = ", ".join(source.list_columns(source.table.key) for source in scope)
         return self.finish(f"SELECT {columns} {rest}", order)
 
     def select_compound(self):
         first = self.add_source()
         columns = self.pick_some(first.table.columns, 2)
-        query = f"SELECT {first.list_columns(columns)} FROM {first.clause} WHERE {self.where(first, depth=1)}"
+        query = f"SELECT {first.list_columns(columns)} {self.from_where(first, depth=1)}"
         for _ in range(self.pick([1, 1, 2])):
             source = self.add_source()
             partners = [self.find_partner(column, [source], same_type=True) for column in columns]
@@ -321,7 +327,7 @@ class QueryBuilder:
                 source = self.add_source(first.table)
                 partners = [source.prefix + column.name for column in columns]
             operator = self.pick(["UNION ALL", "UNION ALL", "UNION ALL", "UNION", "INTERSECT", "EXCEPT"])
-            query += f" {operator} SELECT {', '.join(partners)} FROM {source.clause} WHERE {self.where(source, depth=1)}"
+            query += f" {operator} SELECT {', '.join(partners)} {self.from_where(source, depth=1)}"
         return self.finish(query, ", ".join(f"{i + 1}{self.pick(['', ' DESC'])}" for i in range(len(columns))))
 
     def aggregate(self, source):
@@ -332,9 +338,10 @@ class QueryBuilder:
 
     def select_groups(self):
         source = self.add_source()
-        table, rest, chance = source.table, f"FROM {source.clause} WHERE {self.where(source)}", self.random()
+        table, rest, chance = source.table, self.from_where(source), self.random()
         if chance < 0.35:
-            return ROWS, f"SELECT {self.aggregate(source)}{optional(', ' + self.aggregate(source)) * (chance < 0.15)} {rest}"
+            second = optional(", " + self.aggregate(source)) if chance < 0.15 else ""
+            return ROWS, f"SELECT {self.aggregate(source)}{second} {rest}"
         columns = self.pick_some(table.clustering if table.clustering and self.random() < 0.5 else table.columns, 2)
         group = source.list_columns(columns)
         order = ", ".join(source.prefix + column.name + self.pick(["", " DESC"]) for column in columns)
@@ -356,7 +363,7 @@ class QueryBuilder:
 
     def select_scalar_subquery(self):
         outer, inner = self.add_source(local_rate=1), self.add_source()
-        rest = f"FROM {inner.clause} WHERE {self.where(inner, [outer], depth=1)}"
+        rest = self.from_where(inner, [outer], depth=1)
         if self.random() < 0.5:
             subquery = f"SELECT {self.aggregate(inner)} {rest}"
         else:
@@ -368,7 +375,7 @@ class QueryBuilder:
     def select_from_subquery(self):
         """A common table expression or a subquery in FROM, which SQLite may flatten or push conditions into."""
         inner = self.add_source()
-        body = f"SELECT {inner.list_columns(inner.table.columns)} FROM {inner.clause} WHERE {self.where(inner, depth=1)}"
+        body = f"SELECT {inner.list_columns(inner.table.columns)} {self.from_where(inner, depth=1)}"
         if self.random() < 0.4:
             body += f" ORDER BY {self.total_order(inner)}{self.limit()}"
         outer = self.add_source(inner.table)

@@ -157,13 +157,14 @@ class Schema:
             clustering_names = rng.choice(["", "c"] if partition else ["c", "cd", "cd", "cde", "c" * (kind == STATIC)])
             partition = partition or (self.draw_columns("p", self.key_types, 4) if rng.random() < 0.7
                                       else self.draw_columns("pq", self.key_types, 2))
-            clustering = self.draw_columns(clustering_names, self.key_types, 7 - 2 * len(clustering_names) + 1)
+            clustering = self.draw_columns(clustering_names, self.key_types, 8 - 2 * len(clustering_names))
             for column in clustering:
                 column.descending = rng.random() < 0.35
         if kind == COUNTERS:
             regular = [Column(name, COUNTER, COUNTER.values) for name in "mn"]
         else:
-            regular = self.draw_columns("v", [INT, TEXT], 6) + self.draw_columns("wxy"[:rng.randint(1, 3)], self.types, 6)
+            regular = self.draw_columns("v", [INT, TEXT], 6)
+            regular += self.draw_columns(rng.choice(["w", "wx", "wxy"]), self.types, 6)
         if kind == STATIC:
             regular += self.draw_columns("s", self.key_types, 6)
             regular[-1].static = True
@@ -217,8 +218,10 @@ class Schema:
 
     def add_local_table(self, name, partners):
         """Adds an ordinary table with a column of arbitrary affinity for each of the columns `partners`."""
-        regular = [Column(f"k{i}", column.type, column.values, self.rng.choice(LOCAL_DECLARATIONS + [column.type.affinity] * 4))
-                   for i, column in enumerate(partners)]
+        regular = []
+        for column in partners:
+            declaration = self.rng.choice(LOCAL_DECLARATIONS) if self.rng.random() < 0.65 else column.type.affinity
+            regular.append(Column(f"k{len(regular)}", column.type, column.values, declaration))
         table = Table(name, LOCAL, [Column("id", INT, MANY_KEYS, "INTEGER PRIMARY KEY")], [], regular)
         columns = ", ".join(f"{column.name} {column.declaration}".strip() for column in table.columns)
         self.steps.append(Step(DEFINE, f"CREATE TABLE {name}({columns})"))

@@ -14,7 +14,7 @@ NEXT = ";\n"
 
 RINGLET_PART = re.compile("\x01[^\x02]*\x02")
 REFERENCE_PART = re.compile("\x03[^\x04]*\x04")
-MARKERS = dict.fromkeys(range(1, 7))
+MARKER = re.compile("[\x01-\x06]")
 
 # What a step does, and therefore what is compared in addition to success and the transaction state.
 ROWS = "rows"  # A query: the rows in any order.
@@ -49,7 +49,7 @@ def optional(text):
 
 def split_template(template):
     """Returns the text for Ringlet and the text for the reference."""
-    return REFERENCE_PART.sub("", template).translate(MARKERS), RINGLET_PART.sub("", template).translate(MARKERS)
+    return MARKER.sub("", REFERENCE_PART.sub("", template)), MARKER.sub("", RINGLET_PART.sub("", template))
 
 
 def find_optional_parts(template):

@@ -8,6 +8,7 @@ from values import literal
 from writes import WriteBuilder
 
 CHECK_INTERVAL = 100  # Statements between comparisons of all tables.
+RERUN_RATE = 0.6  # The proportion of statements that repeat a prepared statement with other parameters.
 REMEMBERED_MAX = 40  # Statements with parameters that are kept to be run again. The drivers cache more than this.
 
 
@@ -25,6 +26,7 @@ class Workload:
         self.targets = self.schema.select(PLAIN, TRANSACTIONAL, STATIC) * 2 + self.schema.select(LOCAL)
         self.counters = self.schema.select(COUNTERS)
         self.remembered = []
+        self.written = []  # The tables that the current transaction has written.
         self.count = 0
 
     def builder(self, in_transaction=False, can_bind=True):
@@ -90,7 +92,7 @@ class Workload:
         rng = self.rng
         self.count += 1
         step = None
-        if self.remembered and rng.random() < 0.35:
+        if self.remembered and rng.random() < RERUN_RATE:
             earlier, builder, table = rng.choice(self.remembered)
             if (table is None or table in targets) and not (in_transaction and builder.needs_autocommit):
                 step = Step(earlier.kind, earlier.template, None, connection, (earlier.ringlet, earlier.reference))
@@ -102,6 +104,8 @@ class Workload:
                 self.remembered = self.remembered[-REMEMBERED_MAX:] + [(step, builder, table)]
         step.parameters = {name: draw() for name, draw in builder.parameters.items()}
         yield step
+        if table and table not in self.written:
+            self.written.append(table)
         if table and self.harness.last_step_failed and not (in_transaction and table.kind == TRANSACTIONAL):
             yield from self.check_tables([table], connection)
 
@@ -113,7 +117,7 @@ class Workload:
             targets = []
         begin = rng.choice(["BEGIN", "BEGIN", "BEGIN IMMEDIATE", "SAVEPOINT outermost"])
         yield Step(ACTION, begin, None, connection)
-        savepoints = []
+        savepoints, self.written = [], []
         for _ in range(rng.choice([2, 4, 8, 16, 30])):
             chance = rng.random()
             if not self.harness.in_transaction(connection):
@@ -132,13 +136,13 @@ class Workload:
         if self.harness.in_transaction(connection):
             commit = "RELEASE outermost" if begin.startswith("SAVEPOINT") else "COMMIT"
             yield Step(ACTION, commit if rng.random() < 0.8 else "ROLLBACK", None, connection)
-        yield from self.check_tables(list(dict.fromkeys(targets)), rng.choice([0, 1]))
+        yield from self.check_tables(self.written, rng.choice([0, 1]))
 
     def delete_counters(self):
         """Deletes counters only at the end, because the value of a counter that is used again is unspecified."""
         for table in self.counters:
-            where = " AND ".join(f"{column.name} = {literal(self.rng.choice(column.values))}" for column in table.partition)
-            yield Step(WRITE, f"DELETE FROM {table.name} WHERE {where}")
+            terms = [f"{column.name} = {literal(self.rng.choice(column.values))}" for column in table.partition]
+            yield Step(WRITE, f"DELETE FROM {table.name} WHERE {' AND '.join(terms)}")
 
     def check_tables(self, tables, connection):
         for table in tables:

@@ -195,10 +195,11 @@ class WriteBuilder(QueryBuilder):
         column = self.pick(table.regular)
         value, key = self.pick(column.values + [None]), self.draw_key(table.key)
         where = " AND ".join(f"{part.name} = ?" for part in table.key)
-        return ACTION, either(
-            self.call_cql(table, f"UPDATE {KEYSPACE}.{table.name} SET {column.name} = ? WHERE {where}", [value] + key),
-            f"INSERT INTO {table.name}({names(table.key + [column])}, marker) VALUES"
-            f" ({', '.join(map(literal, key + [value]))}, 0) ON CONFLICT DO UPDATE SET {column.name} = {literal(value)}")
+        model = (f"INSERT INTO {table.name}({names(table.key + [column])}, marker)"
+                 f" VALUES ({', '.join(map(literal, key + [value]))}, 0)"
+                 f" ON CONFLICT DO UPDATE SET {column.name} = {literal(value)}")
+        text = f"UPDATE {KEYSPACE}.{table.name} SET {column.name} = ? WHERE {where}"
+        return ACTION, either(self.call_cql(table, text, [value] + key), model)
 
     def delete_in_cql(self, table):
         if table.kind != PLAIN or self.trigger_row:
@@ -209,8 +210,9 @@ class WriteBuilder(QueryBuilder):
             operators[-1] = self.pick(["=", "<", "<=", ">", ">="])
         where = " AND ".join(f"{column.name} {operator} {{}}" for column, operator in zip(columns, operators))
         key = self.draw_key(columns)
-        return ACTION, either(self.call_cql(table, f"DELETE FROM {KEYSPACE}.{table.name} WHERE {where.replace('{}', '?')}", key),
-                              f"DELETE FROM {table.name} WHERE {where.format(*map(literal, key))}")
+        model = f"DELETE FROM {table.name} WHERE {where.format(*map(literal, key))}"
+        text = f"DELETE FROM {KEYSPACE}.{table.name} WHERE {where.replace('{}', '?')}"
+        return ACTION, either(self.call_cql(table, text, key), model)
 
     # Local tables.
 
@@ -229,8 +231,9 @@ class WriteBuilder(QueryBuilder):
         partner = self.find_partner(column, [inner], same_type=True)
         if not partner:
             return self.insert_local(table)
-        return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce((SELECT max({partner}) FROM {inner.clause}"
-                       f" WHERE {self.where(inner, [source], depth=1)}), {column.name}) WHERE id % 8 = {int(chance * 800) % 8}")
+        subquery = f"SELECT max({partner}) {self.from_where(inner, [source], depth=1)}"
+        return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce(({subquery}), {column.name})"
+                       f" WHERE id % 8 = {self.pick(range(8))}")
 
     WRITE_FORMS = ([insert_values] * 12 + [insert_select] * 2 + [update] * 6 + [update_key] * 2 + [update_from] * 2
                    + [delete] * 3 + [update_in_cql, delete_in_cql])
