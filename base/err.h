@@ -45,7 +45,8 @@ enum base_outcome {
     X(STALE, 22, REFUSED, "stale")                                                                 \
     X(INTERNAL, 23, MAYBE, "internal error")                                                       \
     X(FUNCTION, 24, REFUSED, "a function failed")                                                  \
-    X(CONFLICT, 25, REFUSED, "another transaction came first")
+    X(CONFLICT, 25, REFUSED, "another transaction came first")                                     \
+    X(READONLY, 26, REFUSED, "read-only")
 
 enum base_error {
     BASE_OK = 0,

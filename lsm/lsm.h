@@ -61,6 +61,10 @@ struct lsm_options {
     uint32_t block_size;              /* uncompressed; default 4096 */
     /* memory of one build of an SSTable's indexes; past it, runs on disk. Default 16 MiB */
     uint64_t index_build_size_max;
+    /* Reads the files without changing them and without the directory's lock: nothing is created,
+     * repaired, flushed or compacted, and lsm_write returns READONLY. Another process may write
+     * meanwhile; see lsm_catch_up. */
+    bool read_only;
 };
 void lsm_options_init(struct lsm_options *options); /* the defaults */
 
@@ -95,6 +99,12 @@ BASE_MUST int lsm_table_truncate(struct lsm_table *table, struct base_err *err);
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id);
 /* Tables on disk that nobody declared (dropped while we were away): removed by lsm_replay. */
 BASE_MUST int lsm_replay(struct lsm_store *store, struct base_err *err);
+/* Applies to a read-only store the commit-log records that another process has appended since
+ * lsm_replay or the previous call. On success, reads see every logged write that was acknowledged
+ * before the call. Returns STALE if the manifest has changed since lsm_open: the log may then have
+ * been read incompletely. After any error, close the store and open it again. Only one thread may
+ * call this at a time. */
+BASE_MUST int lsm_catch_up(struct lsm_store *store, struct base_err *err);
 /* Flush what is worth it (replay longer than `flush_over_bytes`), stop background jobs, close.
  * BUSY, and the store is still open, while a source of lsm_read is neither closed nor parked. On
  * any other error it is closed all the same: IO says that what was written last may not be

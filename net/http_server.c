@@ -699,6 +699,7 @@ static unsigned http_status(int code)
     case BASE_E_FUNCTION:
         return 400;
     case BASE_E_UNAUTHORIZED:
+    case BASE_E_READONLY:
         return 403;
     case BASE_E_NOTFOUND:
         return 404;

@@ -58,14 +58,25 @@ struct node *node_session_node(struct node_session *session);
 void node_session_on_interrupt(struct node_session *session, bool (*interrupted)(void *ctx),
                                void *ctx);
 
+/* Sets the function that node_prepare_write calls first. Its error refuses the write. */
+void node_session_on_write(struct node_session *session,
+                           int (*check)(void *ctx, struct base_err *err), void *ctx);
+/* Checks that the session may write, then does what node_enable_writes does. Statements of CQL and
+ * schema changes call this themselves. */
+BASE_MUST int node_prepare_write(struct node_session *session, struct base_err *err);
+/* Turns a node that has only been reading its directory into one that can write to it; does nothing
+ * on other nodes. Call it before taking the timestamp of a write. It may block while it opens the
+ * store. Returns READONLY if the process has no write permission, or any error of node_open. */
+BASE_MUST int node_enable_writes(struct node *node, struct base_err *err);
+
 /* In a cluster: wait until the node serves (a guest: until it knows the cluster). UNAVAILABLE and
  * why, INTERRUPTED. Else OK at once. */
 BASE_MUST int node_wait_ready(struct node_session *session, struct base_err *err);
 
 /* Schema. */
 
-struct base_schema *node_schema(struct node *node);  /* a new reference to the current snapshot */
-uint64_t node_schema_epoch(const struct node *node); /* cheap: has anything changed? */
+struct base_schema *node_schema(struct node *node); /* a new reference to the current snapshot */
+uint64_t node_schema_epoch(struct node *node);      /* cheap: has anything changed? */
 /* Run one CQL statement without values, whatever it is. `result` gets one line of text ("created
  * table lab.readings"), or the rows as a JSON array of objects. */
 BASE_MUST int node_cql(struct node_session *session, struct base_slice text,

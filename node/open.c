@@ -216,7 +216,7 @@ static void stop(struct node *node)
 
 /* Small questions. */
 
-static const struct nodei_life life = {start, stop, nodei_succeed, nodei_fork, nodei_yield};
+static const struct nodei_life life = {start, stop, nodei_succeed, nodei_fork, nodei_yield, NULL};
 
 int nodei_open_configured(const struct node_config *config, const struct nodei_daemon *daemon,
                           struct node **out, struct base_err *err)

@@ -292,7 +292,7 @@ int vtabi_define_columns(struct base_arena *arena, struct base_slice definitions
         /* What does not parse without the schema is a user's type: TEXT. */
         rc = base_type_parse(arena, type_text(rest), NULL, &type, NULL);
         column->sql_type = rc == BASE_OK ? vtabi_sql_type(type) : "TEXT";
-        column->collation = rc == BASE_OK ? vtabi_collation(type) : NULL;
+        column->collation = rc == BASE_OK ? vtabi_collation(type) : "BINARY";
     }
     return BASE_OK;
 }
@@ -391,7 +391,7 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
         rc = base_put_quoted(&sql, columns[i].name);
         if (rc == BASE_OK)
             rc = base_buf_printf(&sql, " %s COLLATE %s, ", columns[i].sql_type,
-                                 columns[i].collation ? columns[i].collation : "BINARY");
+                                 columns[i].collation);
     }
     if (rc == BASE_OK && !wide)
         rc = put_hidden(table, columns, count, &next, &sql);
@@ -406,6 +406,188 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
         rc = base_err_set(err, rc, "declaration: %s", base_err_words(rc));
     base_buf_fini(&sql);
     return rc == BASE_OK ? name_allow_filtering(table, columns, count, err) : rc;
+}
+
+/* The shadow table NAME_columns, which records the declared columns of a table that was created in
+ * the attach form, ringlet(keyspace.table), in a database file. It lets xConnect declare the table
+ * when the store or the cluster is not available.
+ *
+ * Invariants:
+ *  1. A table counts as the shadow table only if its CREATE statement is the one that vtabi_shadow_create
+ *     writes. Any other object of that name is the user's and is never read, changed or dropped.
+ *  2. The module has no xShadowName. That method sees only the suffix, so SQLite would also treat a
+ *     user's NAME_columns beside a table in the definition form as ours and, in defensive mode,
+ *     refuse to create or write it. The rows are therefore untrusted: they are validated here, and
+ *     vtabi_table_bind compares the declaration with the real schema before any row is read.
+ *  3. The `type` of a TEXT column includes its collation ("TEXT COLLATE ringlet_decimal"). Release
+ *     0.2.0 wrote a bare "TEXT", and reads every type that it does not know as TEXT. */
+
+#define DEFINITION "(position INTEGER PRIMARY KEY, name TEXT NOT NULL, type TEXT NOT NULL)"
+#define TEXT_COLLATE "TEXT COLLATE "
+#define COLUMNS_MAX 32767 /* the hard limit of SQLite */
+
+enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
+
+static bool has_shadow(const struct vtabi_table *table)
+{
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return table->attached && file && file[0];
+}
+
+/* Finds out what is called NAME_columns. Tables, views and indexes share one case-insensitive
+ * namespace; triggers have their own. */
+static int find_occupant(const struct vtabi_table *table, const char *name, enum occupant *out,
+                         struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    sqlite3_stmt *statement;
+    *out = OCCUPANT_NONE;
+    int rc = vtabi_prepare(db, &statement, err,
+                           "SELECT type = 'table' AND sql = 'CREATE TABLE \"' || replace(name, "
+                           "'\"', '\"\"') || '\"" DEFINITION
+                           "' FROM \"%w\".sqlite_schema WHERE type <> 'trigger' AND name = "
+                           "'%q_columns' COLLATE NOCASE",
+                           table->schema, name);
+    if (rc != BASE_OK)
+        return rc;
+    if (sqlite3_step(statement) == SQLITE_ROW)
+        *out = sqlite3_column_int(statement, 0) ? OCCUPANT_SHADOW : OCCUPANT_USER;
+    return vtabi_finalize(db, statement, err);
+}
+
+static int fail_collision(const char *operation, const struct vtabi_table *table, const char *name,
+                          struct base_err *err)
+{
+    return base_err_set(err, BASE_E_EXISTS,
+                        "cannot %s table %s: the name %s_columns is needed for its shadow table, "
+                        "but another object in database %s has it; rename or drop that object",
+                        operation, table->name, name, table->schema);
+}
+
+int vtabi_shadow_create(const struct vtabi_table *table, const struct vtabi_declared *columns,
+                        int count, struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    enum occupant occupant;
+    if (!has_shadow(table))
+        return BASE_OK;
+    int rc = find_occupant(table, table->name, &occupant, err);
+    if (rc == BASE_OK && occupant != OCCUPANT_NONE)
+        rc = fail_collision("create", table, table->name, err);
+    if (rc == BASE_OK)
+        rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" DEFINITION, table->schema,
+                        table->name);
+    for (int i = 0; rc == BASE_OK && i < count; i++) {
+        const bool is_text = strcmp(columns[i].sql_type, "TEXT") == 0;
+        rc = vtabi_exec(db, err, "INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', '%q%q')",
+                        table->schema, table->name, i, BASE_SLICE_ARG(columns[i].name),
+                        is_text ? TEXT_COLLATE : columns[i].sql_type,
+                        is_text ? columns[i].collation : "");
+    }
+    return rc;
+}
+
+/* Sets the type and the collation of a column to our own static strings, whatever `text` holds.
+ * Returns false if the text does not determine the collation. */
+static bool parse_type(const char *text, struct vtabi_declared *column)
+{
+    static const char *const types[] = {"INTEGER", "REAL", "BLOB"};
+    column->collation = "BINARY";
+    for (size_t i = 0; i < BASE_COUNT(types); i++) {
+        column->sql_type = types[i];
+        if (strcmp(text, types[i]) == 0)
+            return true;
+    }
+    column->sql_type = "TEXT";
+    if (strncmp(text, TEXT_COLLATE, strlen(TEXT_COLLATE)) != 0)
+        return false;
+    for (enum base_type_kind kind = 0; kind < BASE_TYPE_LIST; kind++) {
+        const struct base_type *type = base_type_scalar(kind);
+        if (type && strcmp(text + strlen(TEXT_COLLATE), vtabi_collation(type)) == 0) {
+            column->collation = vtabi_collation(type);
+            return true;
+        }
+    }
+    return false;
+}
+
+static int read_columns(struct vtabi_table *table, struct vtabi_shadow *out, struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    sqlite3_stmt *statement;
+    int rc = vtabi_prepare(db, &statement, err,
+                           "SELECT name, type, (SELECT count(*) FROM \"%w\".\"%w_columns\") FROM "
+                           "\"%w\".\"%w_columns\" ORDER BY position",
+                           table->schema, table->name, table->schema, table->name);
+    if (rc != BASE_OK)
+        return rc;
+    sqlite3_int64 total = 0;
+    while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(statement, 0);
+        const char *type = (const char *)sqlite3_column_text(statement, 1);
+        if (!out->columns) {
+            total = sqlite3_column_int64(statement, 2);
+            if (total > 0 && total <= COLUMNS_MAX)
+                out->columns =
+                    base_arena_zalloc(&table->arena, (size_t)total * sizeof *out->columns);
+        }
+        if (!name || !type || total > COLUMNS_MAX || out->count >= total) {
+            rc = base_err_set(err, BASE_E_CORRUPT, "shadow table %s_columns is corrupt",
+                              table->name);
+        } else if (!out->columns || base_arena_copy(&table->arena, base_slice_str(name),
+                                                    &out->columns[out->count].name) != BASE_OK) {
+            rc = base_err_no_memory(err, NULL);
+        } else {
+            out->lacks_collations |= !parse_type(type, &out->columns[out->count++]);
+        }
+    }
+    if (rc == BASE_OK)
+        return vtabi_finalize(db, statement, err);
+    sqlite3_finalize(statement);
+    return rc;
+}
+
+int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out, struct base_err *err)
+{
+    enum occupant occupant = OCCUPANT_NONE;
+    *out = (struct vtabi_shadow){0};
+    int rc = has_shadow(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
+    if (rc == BASE_OK && occupant == OCCUPANT_SHADOW)
+        rc = read_columns(table, out, err);
+    if (rc != BASE_OK)
+        *out = (struct vtabi_shadow){0};
+    return rc;
+}
+
+int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struct base_err *err)
+{
+    enum occupant before, after;
+    if (!has_shadow(table))
+        return BASE_OK;
+    int rc = find_occupant(table, table->name, &before, err);
+    if (rc == BASE_OK)
+        rc = find_occupant(table, name, &after, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (before == OCCUPANT_USER || after != OCCUPANT_NONE)
+        return fail_collision("rename", table, before == OCCUPANT_USER ? table->name : name, err);
+    if (before == OCCUPANT_NONE)
+        return BASE_OK;
+    return vtabi_exec(table->host->db, err,
+                      "ALTER TABLE \"%w\".\"%w_columns\" RENAME TO \"%w_columns\"", table->schema,
+                      table->name, name);
+}
+
+int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
+{
+    enum occupant occupant = OCCUPANT_NONE;
+    int rc = has_shadow(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
+    if (rc != BASE_OK || occupant == OCCUPANT_NONE)
+        return rc;
+    if (occupant == OCCUPANT_USER)
+        return fail_collision("drop", table, table->name, err);
+    return vtabi_exec(table->host->db, err, "DROP TABLE \"%w\".\"%w_columns\"", table->schema,
+                      table->name);
 }
 
 /* Suggesting. */

@@ -12,19 +12,14 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/extension.h"
 #include "vtab/vtab_private.h"
 
-/* ringlet_version exists already in this connection: it was loaded before. (The pragma, not the
- * table of its name: that would read the schema, before it can be known which tables are our shadow
- * tables.) */
+/* Tests whether the extension was loaded into this connection before. PRAGMA function_list would
+ * tell too, but builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack it. */
 static bool is_loaded(sqlite3 *db)
 {
     sqlite3_stmt *statement = NULL;
-    bool loaded = false;
-    if (sqlite3_prepare_v2(db, "PRAGMA function_list", -1, &statement, NULL) == SQLITE_OK)
-        while (!loaded && sqlite3_step(statement) == SQLITE_ROW)
-            loaded = sqlite3_stricmp((const char *)sqlite3_column_text(statement, 0),
-                                     "ringlet_version") == 0;
+    const int rc = sqlite3_prepare_v2(db, "SELECT ringlet_version()", -1, &statement, NULL);
     sqlite3_finalize(statement);
-    return loaded;
+    return rc == SQLITE_OK;
 }
 
 /* The pointer to SQLite's functions is written once, for other connections' threads may be reading

@@ -457,11 +457,26 @@ static void nodetool_function(sqlite3_context *context, int argc, sqlite3_value 
     }
     if (rc == BASE_OK)
         rc = vtabi_host_default(host_of(context), &link, &err);
+    if (rc == BASE_OK && node_admin_changes_state(command))
+        rc = node_prepare_write(link->session, &err);
     if (rc == BASE_OK)
         rc = node_admin(link->node, command, args, (size_t)(argc - 1), &json, &err);
     json_result(context, rc, &json, &err);
 }
 
+/* SQLite 3.45 added this flag; older versions ignore it. */
+#ifndef SQLITE_RESULT_SUBTYPE
+#define SQLITE_RESULT_SUBTYPE 0x001000000
+#endif
+
+/* The flags of the functions:
+ *  - DIRECTONLY: it reads or changes files, a cluster or the state of the connection.
+ *  - INNOCUOUS: it does none of that, so a DEFAULT, a view or a trigger may call it even when
+ *    PRAGMA trusted_schema is off.
+ *  - SUBTYPE: it converts an argument with vtabi_value_get, which tells JSON from text.
+ *  - RESULT_SUBTYPE: it may return JSON through vtabi_value_result.
+ * None is DETERMINISTIC. Even ringlet_version changes with an upgrade, which would corrupt an index
+ * on it. */
 int vtabi_functions_register(struct vtabi_host *host)
 {
     static const struct {
@@ -469,19 +484,21 @@ int vtabi_functions_register(struct vtabi_host *host)
         int argc, flags;
         void (*function)(sqlite3_context *, int, sqlite3_value **);
     } functions[] = {
-        {"ringlet_version", 0, 0, version_function},
-        {"ringlet_cql", -1, SQLITE_DIRECTONLY, vtabi_cql_function},
+        {"ringlet_version", 0, SQLITE_INNOCUOUS, version_function},
+        {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
+         vtabi_cql_function},
         {"ringlet_source", 1, SQLITE_DIRECTONLY, source_function},
         {"ringlet_open", -1, SQLITE_DIRECTONLY, open_function},
         {"ringlet_close", 0, SQLITE_DIRECTONLY, close_function},
         {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function},
         {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function},
         {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function},
-        {"ringlet_uuid", 0, 0, uuid_function},
-        {"ringlet_timeuuid", -1, 0, timeuuid_function},
-        {"ringlet_token", -1, SQLITE_DIRECTONLY, token_function},
-        {"ringlet_endpoints", -1, SQLITE_DIRECTONLY, endpoints_function},
-        {"ringlet_nodetool", -1, SQLITE_DIRECTONLY, nodetool_function},
+        {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function},
+        {"ringlet_timeuuid", -1, SQLITE_INNOCUOUS, timeuuid_function},
+        {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function},
+        {"ringlet_endpoints", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
+         endpoints_function},
+        {"ringlet_nodetool", -1, SQLITE_DIRECTONLY | SQLITE_RESULT_SUBTYPE, nodetool_function},
         {"ringlet_import", 1, SQLITE_DIRECTONLY, vtabi_import},
     };
     for (size_t i = 0; i < BASE_COUNT(functions); i++) {

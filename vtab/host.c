@@ -9,6 +9,7 @@
 #include "vtab/vtab_private.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -135,7 +136,7 @@ static int resolve_dir(struct vtabi_host *host, const char *schema, struct base_
     } else {
         file = file ? file : database_file(host, "main");
         if (file) {
-            *out = sqlite3_mprintf("%s-ringlet", file);
+            *out = sqlite3_mprintf("%s" VTABI_STORE_SUFFIX, file);
         } else {
             *temporary = true;
             for (struct vtabi_link *link = host->links; link; link = link->next)
@@ -224,6 +225,92 @@ static size_t tls_options(const struct vtabi_link *link, struct node_option *out
     return count;
 }
 
+/* Read-only connections.
+ *
+ * SQLite enforces its read-only modes only for statements that it knows to write, and only for the
+ * database that holds the table. Functions, and tables in `temp` or in an in-memory schema, reach a
+ * store without that check, so every route uses the checks below (docs/sql.md, "Read-only connections"):
+ *  1. The store beside an open database file, FILE-ringlet, is read-only if that file is.
+ *  2. Every other store and every cluster is read-only if the main database is.
+ *  3. PRAGMA query_only makes all of them read-only. */
+
+/* Returns the name of the connection's i-th database, or NULL after the last. SQLite 3.38 cannot
+ * list attached databases; there rule 1 applies only through the tables that they define. */
+static const char *get_schema_name(sqlite3 *db, int i)
+{
+#if SQLITE_VERSION_NUMBER >= 3039000
+    if (sqlite3_libversion_number() >= 3039000)
+        return sqlite3_db_name(db, i);
+#endif
+    (void)db;
+    return i == 0 ? "main" : NULL;
+}
+
+/* Tests whether the link is the store beside a database file, however its path is spelled. */
+static bool is_store_of(const struct vtabi_link *link, const char *schema)
+{
+    const char *file = sqlite3_db_filename(link->host->db, schema);
+    char path[4096];
+    struct stat expected, actual;
+    if (link->contacts || !file || !file[0] ||
+        snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) >= (int)sizeof path)
+        return false;
+    return strcmp(path, link->dir) == 0 ||
+           (stat(path, &expected) == 0 && stat(link->dir, &actual) == 0 &&
+            expected.st_dev == actual.st_dev && expected.st_ino == actual.st_ino);
+}
+
+/* Applies rules 1 and 2. Returns the database that makes the link read-only, or NULL. */
+static const char *find_read_only_schema(const struct vtabi_link *link)
+{
+    sqlite3 *db = link->host->db;
+    const char *schema, *found = sqlite3_db_readonly(db, "main") == 1 ? "main" : NULL;
+    for (int i = 2; !found && (schema = get_schema_name(db, i)); i++)
+        if (sqlite3_db_readonly(db, schema) == 1 && is_store_of(link, schema))
+            found = schema;
+    for (int i = 0; found && (schema = get_schema_name(db, i)); i++)
+        if (sqlite3_db_readonly(db, schema) == 0 && is_store_of(link, schema))
+            found = NULL;
+    return found;
+}
+
+int vtabi_check_files_writable(const struct vtabi_link *link, struct base_err *err)
+{
+    const char *schema = find_read_only_schema(link);
+    if (BASE_LIKELY(!schema))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_READONLY,
+                        "cannot write to %s: database %s is read-only; open it for writing",
+                        link->dir, schema);
+}
+
+int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err)
+{
+    sqlite3 *db = link->host->db;
+    sqlite3_stmt *statement;
+    bool query_only = false;
+    int rc = vtabi_check_files_writable(link, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = vtabi_prepare(db, &statement, err, "PRAGMA query_only");
+    if (rc == BASE_OK) {
+        query_only = sqlite3_step(statement) == SQLITE_ROW && sqlite3_column_int(statement, 0);
+        rc = vtabi_finalize(db, statement, err);
+    }
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "cannot write to %s: read PRAGMA query_only", link->dir);
+    if (query_only)
+        return base_err_set(err, BASE_E_READONLY,
+                            "cannot write to %s: PRAGMA query_only is on; turn it off first",
+                            link->dir);
+    return BASE_OK;
+}
+
+static int check_write(void *link, struct base_err *err)
+{
+    return vtabi_check_writable(link, err);
+}
+
 int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, size_t option_count,
                     bool create, struct base_err *err)
 {
@@ -248,6 +335,8 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
             "ringlet_open(DIR) before the first query, or DROP the table and "
             "create it again)",
             link->dir, strerror(errno));
+    const bool is_directory = !link->contacts && !link->temporary;
+    const bool read_only = is_directory && vtabi_check_writable(link, NULL) == BASE_E_READONLY;
     if (link->contacts) {
         options = tls;
         option_count = tls_options(link, tls);
@@ -257,6 +346,8 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         .options = options,
         .option_count = option_count,
         .temporary = link->temporary,
+        .read_only = read_only,
+        .owner_file = database_file(link->host, "main"),
         .contacts = link->contacts ? link->dir : NULL,
         .secret_file = link->contacts ? link->host->connect_options[VTABI_CONNECT_SECRET] : NULL,
     };
@@ -276,6 +367,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         return rc;
     }
     node_session_on_interrupt(session, is_interrupted, link->host);
+    node_session_on_write(session, check_write, link);
     rc = node_wait_ready(session, err);
     if (rc != BASE_OK) {
         node_session_free(session);

@@ -6,37 +6,12 @@
 
 #include <unistd.h>
 
-static int exec_sql(sqlite3 *db, const char *sql, struct base_err *err)
-{
-    char *message = NULL;
-    int rc = BASE_OK;
-    if (sqlite3_exec(db, sql, NULL, NULL, &message) != SQLITE_OK)
-        rc = base_err_set(err, BASE_E_INVALID, "%s", message ? message : "SQL failed");
-    sqlite3_free(message);
-    return rc;
-}
-
-/* Takes the text over. */
-static int run_owned(sqlite3 *db, char *sql, struct base_err *err)
-{
-    int rc = sql ? exec_sql(db, sql, err) : base_err_no_memory(err, NULL);
-    sqlite3_free(sql);
-    return rc;
-}
-
 /* The in-memory schema, attached if it is not there. */
 static int attach(sqlite3 *db, const char *name, struct base_err *err)
 {
     const char *file = sqlite3_db_filename(db, name);
-    bool exists = false;
-    sqlite3_stmt *statement = NULL;
-    if (sqlite3_prepare_v2(db, "SELECT 1 FROM pragma_database_list WHERE name = ?1 COLLATE NOCASE",
-                           -1, &statement, NULL) == SQLITE_OK &&
-        sqlite3_bind_text(statement, 1, name, -1, SQLITE_STATIC) == SQLITE_OK)
-        exists = sqlite3_step(statement) == SQLITE_ROW;
-    sqlite3_finalize(statement);
-    if (!exists)
-        return run_owned(db, sqlite3_mprintf("ATTACH ':memory:' AS \"%w\"", name), err);
+    if (!file && sqlite3_stricmp(name, "temp") != 0)
+        return vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name);
     if ((file && file[0]) || sqlite3_stricmp(name, "main") == 0 ||
         sqlite3_stricmp(name, "temp") == 0)
         return base_err_set(err, BASE_E_EXISTS,
@@ -46,67 +21,53 @@ static int attach(sqlite3 *db, const char *name, struct base_err *err)
     return BASE_OK;
 }
 
-/* One text that changes when the columns do, from the schema and from SQLite's view of the imported
- * table. */
-static int columns_of_schema(const struct base_table *table, struct base_buf *out)
+/* Tests whether an imported table declares exactly the columns of `table`, in the order of ids. */
+static bool is_current(const struct vtabi_table *imported, const struct base_table *table)
 {
-    int rc = BASE_OK;
-    for (uint32_t id = 0; rc == BASE_OK && id < table->next_column_id; id++) {
+    int count = 0;
+    for (uint32_t id = 0; id < table->next_column_id; id++) {
         const struct base_column *column = base_table_column_by_id(table, id);
-        if (column)
-            rc = base_buf_printf(out, "%.*s %s\n", BASE_SLICE_ARG(column->name),
-                                 vtabi_sql_type(column->type));
+        if (!column)
+            continue;
+        if (count == imported->column_count)
+            return false;
+        const struct vtabi_declared *declared = &imported->declared[count++];
+        if (!base_slice_equal(declared->name, column->name) ||
+            strcmp(declared->sql_type, vtabi_sql_type(column->type)) != 0 ||
+            strcmp(declared->collation, vtabi_collation(column->type)) != 0)
+            return false;
     }
-    return rc;
+    return count == imported->column_count;
 }
 
-static int columns_of_import(sqlite3 *db, const char *schema, const char *table,
-                             struct base_buf *out)
+/* Returns the imported table of this name, or NULL. Preparing a statement makes SQLite connect the
+ * table. */
+static const struct vtabi_table *find_imported(struct vtabi_host *host, const char *schema,
+                                               const char *name)
 {
-    sqlite3_stmt *statement = NULL;
-    char *sql = sqlite3_mprintf("SELECT name, type FROM pragma_table_info(%Q, %Q)", table, schema);
-    int rc = BASE_OK;
-    if (!sql || sqlite3_prepare_v2(db, sql, -1, &statement, NULL) != SQLITE_OK)
-        rc = BASE_E_NOMEM;
-    while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW)
-        rc = base_buf_printf(out, "%s %s\n", (const char *)sqlite3_column_text(statement, 0),
-                             (const char *)sqlite3_column_text(statement, 1));
+    sqlite3_stmt *statement;
+    const bool exists = vtabi_prepare(host->db, &statement, NULL, "SELECT 1 FROM \"%w\".\"%w\"",
+                                      schema, name) == BASE_OK;
     sqlite3_finalize(statement);
-    sqlite3_free(sql);
-    return rc;
+    return exists ? vtabi_table_find(host, schema, name) : NULL;
 }
 
-static int import_table(sqlite3 *db, const char *schema, const struct base_table *table,
+static int import_table(struct vtabi_host *host, const char *schema, const struct base_table *table,
                         struct base_err *err)
 {
-    struct base_buf have, want, keyspace, name;
-    char *sql_name = vtabi_strdup(table->name);
-    struct base_buf *bufs[] = {&have, &want, &keyspace, &name};
-    for (size_t i = 0; i < BASE_COUNT(bufs); i++)
-        base_buf_init(bufs[i], VTABI_BUF_MAX);
-    int rc = sql_name ? columns_of_schema(table, &want) : BASE_E_NOMEM;
-    if (rc == BASE_OK)
-        rc = columns_of_import(db, schema, sql_name, &have);
-    if (rc == BASE_OK)
-        rc = base_put_quoted(&keyspace, table->keyspace);
-    if (rc == BASE_OK)
-        rc = base_put_quoted(&name, table->name);
-    if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "out of memory");
-    else if (!base_slice_equal(base_buf_view(&have), base_buf_view(&want))) {
-        if (have.len)
-            rc = run_owned(db, sqlite3_mprintf("DROP TABLE \"%w\".\"%w\"", schema, sql_name), err);
-        if (rc == BASE_OK)
-            rc = run_owned(
-                db,
-                sqlite3_mprintf("CREATE VIRTUAL TABLE \"%w\".\"%w\" USING ringlet(%.*s.%.*s)",
-                                schema, sql_name, BASE_SLICE_ARG(base_buf_view(&keyspace)),
-                                BASE_SLICE_ARG(base_buf_view(&name))),
-                err);
-    }
-    for (size_t i = 0; i < BASE_COUNT(bufs); i++)
-        base_buf_fini(bufs[i]);
-    sqlite3_free(sql_name);
+    char *name = vtabi_strdup(table->name);
+    if (!name)
+        return base_err_no_memory(err, NULL);
+    const struct vtabi_table *imported = find_imported(host, schema, name);
+    const bool keep = imported && is_current(imported, table);
+    int rc = BASE_OK;
+    if (imported && !keep)
+        rc = vtabi_exec(host->db, err, "DROP TABLE \"%w\".\"%w\"", schema, name);
+    if (rc == BASE_OK && !keep)
+        rc = vtabi_exec(host->db, err,
+                        "CREATE VIRTUAL TABLE \"%w\".\"%w\" USING ringlet(\"%.*w\".\"%w\")", schema,
+                        name, BASE_SLICE_ARG(table->keyspace), name);
+    sqlite3_free(name);
     return rc;
 }
 
@@ -136,7 +97,7 @@ static int drop_gone(sqlite3 *db, const char *schema, const struct base_keyspace
     sqlite3_free(sql);
     if (rc == BASE_OK && drops.len) {
         rc = base_buf_put_u8(&drops, 0);
-        rc = rc == BASE_OK ? exec_sql(db, (const char *)drops.data, err) : rc;
+        rc = rc == BASE_OK ? vtabi_exec(db, err, "%s", (const char *)drops.data) : rc;
     }
     base_buf_fini(&drops);
     return rc;
@@ -165,9 +126,14 @@ static int import(struct vtabi_host *host, const char *name, struct base_buf *na
                   : base_err_set(err, BASE_E_NOTFOUND, "ringlet_import: no keyspace %s in %s", name,
                                  link->dir);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
-        rc = import_table(host->db, name, keyspace->tables[i], err);
+        rc = import_table(host, name, keyspace->tables[i], err);
     if (rc == BASE_OK)
         rc = drop_gone(host->db, name, keyspace, schema, err);
+    if (rc == BASE_E_READONLY)
+        base_err_wrap(err, rc,
+                      "ringlet_import: SQLite refuses to create tables in schema %s (turn PRAGMA "
+                      "query_only off for the call, or create virtual tables in temp)",
+                      name);
     if (rc == BASE_OK)
         rc = put_names(keyspace, names);
     base_schema_release(schema);

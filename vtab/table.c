@@ -4,7 +4,10 @@
  *    text or the shadow table, and the first use says what is wrong. DROP, RENAME and .schema work
  *    without the node.
  * 2. DROP TABLE detaches. It never removes data: SQLite may bring the table back by ROLLBACK.
- * 3. Columns are declared in the order of their ids: as defined, then as added. */
+ * 3. Columns are declared in the order that they had when the table was created, which the
+ *    definition or the shadow table records. Columns that were added later follow by id.
+ * 4. No row is read or written through a declaration whose types or collations differ from the
+ *    schema's. */
 #include "base/schema/schema.h"
 #include "vtab/plan.h"
 #include "vtab/vtab_private.h"
@@ -66,6 +69,20 @@ static void binding_add_cell(struct vtabi_binding *b, int first, int column)
     b->cells[i] = column;
 }
 
+static int check_declaration(const struct vtabi_table *table, const struct vtabi_declared *declared,
+                             const struct base_column *column, struct base_err *err)
+{
+    const char *sql_type = vtabi_sql_type(column->type), *collation = vtabi_collation(column->type);
+    if (strcmp(declared->sql_type, sql_type) == 0 && strcmp(declared->collation, collation) == 0)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_STALE,
+                        "column %s.%.*s is declared as %s COLLATE %s, but %.*s.%.*s needs %s "
+                        "COLLATE %s: DROP TABLE %s, which keeps its data, and create it again",
+                        table->name, BASE_SLICE_ARG(column->name), declared->sql_type,
+                        declared->collation, BASE_SLICE_ARG(table->keyspace),
+                        BASE_SLICE_ARG(table->cql_name), sql_type, collation, table->name);
+}
+
 static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table,
                         struct base_err *err)
 {
@@ -76,6 +93,9 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
         b->columns[i] = c;
         if (!c)
             continue;
+        int rc = check_declaration(table, &table->declared[i], c, err);
+        if (rc != BASE_OK)
+            return rc;
         BASE_ASSERT(c->id < b->id_count);
         b->by_id[c->id] = column;
         b->has_static |= c->kind == BASE_COLUMN_STATIC;
@@ -108,10 +128,38 @@ static int not_found(const struct vtabi_table *table, struct base_err *err)
                         table->link->dir);
 }
 
+/* Finds the table's link again: ringlet_open or ringlet_connect may have changed the default. An
+ * innocuous table must not follow it while the schema is untrusted, because the views and triggers
+ * of the database file would then reach data that do not belong to that file. */
+static int resolve_link(struct vtabi_table *table, struct base_err *err)
+{
+    struct vtabi_link *link;
+    int trusted = 0;
+    int rc = vtabi_host_link(table->host, table->schema, table->node_dir, &link, err);
+    if (rc != BASE_OK)
+        return rc;
+    sqlite3_db_config(table->host->db, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusted);
+    if (!trusted && table->innocuous_link && table->innocuous_link != link)
+        return base_err_set(err, BASE_E_STALE,
+                            "table %s was connected to %s and cannot move to %s while PRAGMA "
+                            "trusted_schema is off: open the database again",
+                            table->name, table->innocuous_link->dir, link->dir);
+    table->link = link;
+    return BASE_OK;
+}
+
+struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema, const char *name)
+{
+    struct vtabi_table *table = host->tables;
+    while (table && (sqlite3_stricmp(table->schema, schema) || sqlite3_stricmp(table->name, name)))
+        table = table->next;
+    return table;
+}
+
 int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
 {
     if (BASE_UNLIKELY(!table->link || !table->link->node)) {
-        int rc = vtabi_host_link(table->host, table->schema, table->node_dir, &table->link, err);
+        int rc = resolve_link(table, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -146,95 +194,6 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
     return table->columns[index];
 }
 
-/* The shadow table of the attach form. */
-
-static bool has_shadow(const struct vtabi_table *table)
-{
-    const char *file = sqlite3_db_filename(table->host->db, table->schema);
-    return table->attached && file && file[0];
-}
-
-static int exec(struct vtabi_table *table, char *sql, struct base_err *err)
-{
-    if (!sql)
-        return base_err_no_memory(err, NULL);
-    char *message = NULL;
-    int rc = BASE_OK;
-    if (sqlite3_exec(table->host->db, sql, NULL, NULL, &message) != SQLITE_OK)
-        rc = base_err_set(err, BASE_E_INVALID, "%s", message ? message : "SQL failed");
-    sqlite3_free(message);
-    sqlite3_free(sql);
-    return rc;
-}
-
-static int shadow_write(struct vtabi_table *table, const struct vtabi_declared *columns, int count,
-                        struct base_err *err)
-{
-    if (!has_shadow(table))
-        return BASE_OK;
-    int rc = exec(
-        table,
-        sqlite3_mprintf("CREATE TABLE IF NOT EXISTS \"%w\".\"%w_columns\"(position INTEGER PRIMARY "
-                        "KEY, name TEXT NOT NULL, type TEXT NOT NULL);"
-                        "DELETE FROM \"%w\".\"%w_columns\"",
-                        table->schema, table->name, table->schema, table->name),
-        err);
-    for (int i = 0; rc == BASE_OK && i < count; i++)
-        rc = exec(table,
-                  sqlite3_mprintf("INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', '%q')",
-                                  table->schema, table->name, i, BASE_SLICE_ARG(columns[i].name),
-                                  columns[i].sql_type),
-                  err);
-    return rc;
-}
-
-/* A type's name from the shadow table: one of ours, whatever stands there. */
-static const char *known_type(const char *text)
-{
-    static const char *const types[] = {"INTEGER", "REAL", "BLOB"};
-    for (size_t i = 0; text && i < BASE_COUNT(types); i++)
-        if (strcmp(text, types[i]) == 0)
-            return types[i];
-    return "TEXT";
-}
-
-static int shadow_read(struct vtabi_table *table, struct vtabi_declared **out, int *count,
-                       struct base_err *err)
-{
-    char *sql =
-        sqlite3_mprintf("SELECT name, type, (SELECT count(*) FROM \"%w\".\"%w_columns\") FROM "
-                        "\"%w\".\"%w_columns\" ORDER BY position",
-                        table->schema, table->name, table->schema, table->name);
-    sqlite3_stmt *statement = NULL;
-    *count = 0;
-    *out = NULL;
-    if (!sql || sqlite3_prepare_v2(table->host->db, sql, -1, &statement, NULL) != SQLITE_OK) {
-        sqlite3_free(sql);
-        return base_err_set(err, BASE_E_NOTFOUND, "%s_columns: %s", table->name,
-                            sqlite3_errmsg(table->host->db));
-    }
-    int rc = BASE_OK;
-    while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
-        size_t n = (size_t)sqlite3_column_int(statement, 2);
-        if (!*out)
-            *out = base_arena_zalloc(&table->arena, (n + 1) * sizeof **out);
-        if (!*out) {
-            rc = BASE_E_NOMEM;
-            break;
-        }
-        struct vtabi_declared *column = &(*out)[(*count)++];
-        const char *name = (const char *)sqlite3_column_text(statement, 0);
-        column->sql_type = known_type((const char *)sqlite3_column_text(statement, 1));
-        column->collation = NULL; /* no rows will be compared */
-        rc = base_arena_copy(&table->arena, base_slice_str(name ? name : ""), &column->name);
-        if (*count > (int)n)
-            break;
-    }
-    sqlite3_finalize(statement);
-    sqlite3_free(sql);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "out of memory");
-}
-
 /* Create and connect. */
 
 static void writer_each(struct vtabi_writer *writer, void (*what)(struct base_buf *buf))
@@ -259,6 +218,10 @@ static void writer_init(struct vtabi_writer *writer)
 
 static void table_free(struct vtabi_table *table)
 {
+    struct vtabi_table **at = &table->host->tables;
+    while (*at != table)
+        at = &(*at)->next;
+    *at = table->next;
     vtabi_txn_leave(table);
     vtabi_cursor_free(table->spare_cursor);
     vtabi_binding_release(table->binding);
@@ -275,7 +238,8 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
     struct vtabi_table *table = sqlite3_malloc64(sizeof *table);
     if (!table)
         return NULL;
-    *table = (struct vtabi_table){.host = host, .scan_consistency = -1};
+    *table = (struct vtabi_table){.host = host, .next = host->tables, .scan_consistency = -1};
+    host->tables = table;
     vtabi_host_acquire(host);
     base_arena_init(&table->arena);
     writer_init(&table->writer);
@@ -300,11 +264,13 @@ static int create_in_node(struct vtabi_table *table, const struct vtabi_definiti
                              definition->columns, definition->with, &attached, err);
 }
 
-/* xConnect: no network I/O. A cluster's columns are had only if this connection talks to it
- * already. */
-static int connect_to_node(struct vtabi_table *table, struct base_err *err)
+/* xConnect does no network I/O: it uses a cluster's schema only if this connection is connected to
+ * the cluster already. The exception is a shadow table that lacks the collations, because only the
+ * cluster can supply them. */
+static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow *shadow,
+                           struct base_err *err)
 {
-    if (table->link->contacts && !table->link->node)
+    if (table->link->contacts && !table->link->node && shadow->count && !shadow->lacks_collations)
         return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
     return vtabi_link_open(table->link, NULL, 0, false, err);
 }
@@ -333,16 +299,15 @@ static int columns_of_node(struct vtabi_table *table, struct vtabi_declared **ou
     return rc;
 }
 
-/* The definition's columns first, in its order: a cluster of Cassandra tells its own by name. */
-static int order_as_defined(struct vtabi_table *table, struct base_slice definitions,
-                            struct vtabi_declared *columns, int count, struct base_err *err)
+/* Moves the recorded columns to the front, in their recorded order. The order of ids is not stable:
+ * Apache Cassandra lists columns by name. */
+static void order_as_recorded(const struct vtabi_shadow *recorded, struct vtabi_declared *columns,
+                              int count)
 {
-    struct vtabi_declared *defined;
-    int defined_count, at = 0;
-    int rc = vtabi_define_columns(&table->arena, definitions, &defined, &defined_count, err);
-    for (int i = 0; rc == BASE_OK && i < defined_count; i++) {
+    int at = 0;
+    for (int i = 0; i < recorded->count; i++) {
         int from = at;
-        while (from < count && !base_slice_equal(columns[from].name, defined[i].name))
+        while (from < count && !base_slice_equal(columns[from].name, recorded->columns[i].name))
             from++;
         if (from == count)
             continue; /* dropped since */
@@ -350,7 +315,6 @@ static int order_as_defined(struct vtabi_table *table, struct base_slice definit
         memmove(&columns[at + 1], &columns[at], (size_t)(from - at) * sizeof column);
         columns[at++] = column;
     }
-    return rc;
 }
 
 static int keep_names(struct vtabi_table *table, const struct vtabi_declared *columns, int count)
@@ -361,6 +325,7 @@ static int keep_names(struct vtabi_table *table, const struct vtabi_declared *co
         return BASE_E_NOMEM;
     for (int i = 0; i < count; i++)
         table->columns[i] = columns[i].name;
+    table->declared = columns;
     return BASE_OK;
 }
 
@@ -371,6 +336,48 @@ static void suggest(const struct vtabi_table *table, const struct vtabi_definiti
         table->link && table->link->node ? node_schema(table->link->node) : NULL;
     vtabi_define_suggest(definition, schema, err);
     base_schema_release(schema);
+}
+
+/* Returns the columns to declare: the node's if it is available, otherwise, for xConnect, those
+ * that the definition or the shadow table records. */
+static int find_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+                        bool create, struct vtabi_declared **columns, int *count,
+                        struct base_err *err)
+{
+    struct vtabi_shadow recorded = {0};
+    int rc = BASE_OK;
+    if (!definition->attach)
+        rc = vtabi_define_columns(&table->arena, definition->columns, &recorded.columns,
+                                  &recorded.count, err);
+    else if (!create)
+        rc = vtabi_shadow_read(table, &recorded, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = vtabi_host_link(table->host, table->schema, table->node_dir, &table->link, err);
+    if (rc == BASE_OK)
+        rc = create ? create_in_node(table, definition, err)
+                    : connect_to_node(table, &recorded, err);
+    if (rc == BASE_OK)
+        rc = columns_of_node(table, columns, count, err);
+    if (rc == BASE_OK) {
+        order_as_recorded(&recorded, *columns, *count);
+    } else if (create) {
+        suggest(table, definition, err);
+    } else if (recorded.count) {
+        *columns = recorded.columns;
+        *count = recorded.count;
+        rc = BASE_OK;
+    }
+    return rc;
+}
+
+/* Tests whether the table uses the store that belongs to its own database. Like an FTS5 table, it
+ * then gives the schema no access to anything else. */
+static bool is_self_contained(const struct vtabi_table *table)
+{
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return table->link && table->link->node && !table->node_dir.len && !table->host->default_dir &&
+           ((file && file[0]) || strcmp(table->schema, "main") == 0);
 }
 
 static int table_setup(struct vtabi_table *table, int argc, const char *const *argv, bool create,
@@ -388,25 +395,13 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
     table->renames = definition.names_table;
     table->attached = definition.attach;
     table->long_names = definition.long_names;
-    rc = vtabi_host_link(table->host, table->schema, table->node_dir, &table->link, err);
-    if (rc == BASE_OK)
-        rc = create ? create_in_node(table, &definition, err) : connect_to_node(table, err);
-    if (rc == BASE_OK)
-        rc = columns_of_node(table, &columns, &count, err);
-    if (rc != BASE_OK && create)
-        suggest(table, &definition, err);
-    if (rc == BASE_OK && !definition.attach)
-        rc = order_as_defined(table, definition.columns, columns, count, err);
-    if (rc != BASE_OK && !create)
-        rc = definition.attach
-                 ? shadow_read(table, &columns, &count, err)
-                 : vtabi_define_columns(&table->arena, definition.columns, &columns, &count, err);
+    rc = find_columns(table, &definition, create, &columns, &count, err);
     if (rc == BASE_OK)
         rc = keep_names(table, columns, count);
     if (rc == BASE_OK)
         rc = vtabi_declare(table, columns, count, err);
     if (rc == BASE_OK && create)
-        rc = shadow_write(table, columns, count, err);
+        rc = vtabi_shadow_create(table, columns, count, err);
     if (rc == BASE_OK && create)
         rc = vtabi_txn_join(table, err); /* SQLite counts a created table in without xBegin */
     return rc;
@@ -427,6 +422,10 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         return vtabi_sqlite_code(rc);
     }
     (void)sqlite3_vtab_config(db, SQLITE_VTAB_CONSTRAINT_SUPPORT, 1);
+    if (is_self_contained(table)) {
+        (void)sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
+        table->innocuous_link = table->link;
+    }
     *out = &table->base;
     return SQLITE_OK;
 }
@@ -457,13 +456,11 @@ static int module_destroy(sqlite3_vtab *vtab)
     struct base_err err = {0};
     if (table->joined && table->wrote)
         return SQLITE_LOCKED;
-    if (has_shadow(table)) {
-        int rc = exec(table,
-                      sqlite3_mprintf("DROP TABLE IF EXISTS \"%w\".\"%w_columns\"", table->schema,
-                                      table->name),
-                      &err);
-        if (rc != BASE_OK)
-            return vtabi_fail(vtab, rc, &err);
+    int rc = vtabi_shadow_drop(table, &err);
+    if (rc != BASE_OK) {
+        /* SQLite discards the message of xDestroy and shows only the text of the result code. */
+        sqlite3_log(SQLITE_ERROR, "%s", err.text);
+        return rc == BASE_E_EXISTS ? SQLITE_CONSTRAINT_VTAB : vtabi_sqlite_code(rc);
     }
     table_free(table);
     return SQLITE_OK;
@@ -486,12 +483,7 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     char *copy = sqlite3_mprintf("%s", name);
     if (!copy)
         return SQLITE_NOMEM;
-    int rc = BASE_OK;
-    if (has_shadow(table))
-        rc = exec(table,
-                  sqlite3_mprintf("ALTER TABLE \"%w\".\"%w_columns\" RENAME TO \"%w_columns\"",
-                                  table->schema, table->name, name),
-                  &err);
+    int rc = vtabi_shadow_rename(table, name, &err);
     if (rc != BASE_OK) {
         sqlite3_free(copy);
         return vtabi_fail(vtab, rc, &err);
@@ -501,13 +493,37 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     return SQLITE_OK;
 }
 
-static int module_shadow_name(const char *suffix)
+/* Refuses a write through a read-only connection. SQLite has checked PRAGMA query_only and the
+ * database that holds the table, but that may be `temp` or an in-memory schema. */
+static int check_write(struct vtabi_table *table)
 {
-    return sqlite3_stricmp(suffix, "columns") == 0;
+    struct base_err err;
+    base_err_clear(&err);
+    int rc = vtabi_table_bind(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_check_files_writable(table->link, &err);
+    if (rc == BASE_OK)
+        rc = node_enable_writes(table->link->node, &err);
+    table->may_write = rc == BASE_OK;
+    return vtabi_fail(&table->base, rc, &err);
+}
+
+static int module_begin(sqlite3_vtab *vtab)
+{
+    int rc = check_write((struct vtabi_table *)vtab);
+    return rc == SQLITE_OK ? vtabi_txn_begin(vtab) : rc;
+}
+
+/* A table that was created in the current transaction is written without a call of xBegin. */
+static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    int rc = BASE_LIKELY(table->may_write) ? SQLITE_OK : check_write(table);
+    return rc == SQLITE_OK ? vtabi_update(vtab, argc, argv, rowid) : rc;
 }
 
 const sqlite3_module vtabi_module = {
-    .iVersion = 3,
+    .iVersion = 2,
     .xCreate = module_create,
     .xConnect = module_connect,
     .xBestIndex = vtabi_best_index,
@@ -520,8 +536,8 @@ const sqlite3_module vtabi_module = {
     .xEof = vtabi_cursor_eof,
     .xColumn = vtabi_cursor_column,
     .xRowid = vtabi_cursor_rowid,
-    .xUpdate = vtabi_update,
-    .xBegin = vtabi_txn_begin,
+    .xUpdate = module_update,
+    .xBegin = module_begin,
     .xSync = vtabi_txn_sync,
     .xCommit = vtabi_txn_commit,
     .xRollback = vtabi_txn_rollback,
@@ -529,5 +545,4 @@ const sqlite3_module vtabi_module = {
     .xSavepoint = vtabi_txn_savepoint,
     .xRelease = vtabi_txn_release,
     .xRollbackTo = vtabi_txn_rollback_to,
-    .xShadowName = module_shadow_name,
 };

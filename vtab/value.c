@@ -89,6 +89,8 @@ int vtabi_sqlite_code(int code)
         return SQLITE_CONSTRAINT;
     case BASE_E_UNAUTHORIZED:
         return SQLITE_PERM;
+    case BASE_E_READONLY:
+        return SQLITE_READONLY;
     case BASE_E_LIMIT:
         return SQLITE_TOOBIG;
     case BASE_E_INVALID:
@@ -177,4 +179,50 @@ int vtabi_token(const struct base_table *table, int argc, sqlite3_value **argv, 
     sqlite3_free(parts);
     sqlite3_free(ends);
     return rc;
+}
+
+/* SQL statements that the extension runs on its host connection. */
+
+/* Converts the connection's current error, keeping the codes on which applications act. */
+static int convert_error(sqlite3 *db, struct base_err *err)
+{
+    const int code = sqlite3_errcode(db) & 0xff;
+    const int rc = code == SQLITE_READONLY    ? BASE_E_READONLY
+                   : code == SQLITE_BUSY      ? BASE_E_BUSY
+                   : code == SQLITE_NOMEM     ? BASE_E_NOMEM
+                   : code == SQLITE_INTERRUPT ? BASE_E_INTERRUPTED
+                                              : BASE_E_INVALID;
+    return base_err_set(err, rc, "%s", sqlite3_errmsg(db));
+}
+
+int vtabi_exec(sqlite3 *db, struct base_err *err, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    char *sql = sqlite3_vmprintf(format, arguments);
+    va_end(arguments);
+    if (!sql)
+        return base_err_no_memory(err, NULL);
+    const int code = sqlite3_exec(db, sql, NULL, NULL, NULL);
+    sqlite3_free(sql);
+    return code == SQLITE_OK ? BASE_OK : convert_error(db, err);
+}
+
+int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    char *sql = sqlite3_vmprintf(format, arguments);
+    va_end(arguments);
+    *out = NULL;
+    if (!sql)
+        return base_err_no_memory(err, NULL);
+    const int code = sqlite3_prepare_v2(db, sql, -1, out, NULL);
+    sqlite3_free(sql);
+    return code == SQLITE_OK ? BASE_OK : convert_error(db, err);
+}
+
+int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, struct base_err *err)
+{
+    return sqlite3_finalize(statement) == SQLITE_OK ? BASE_OK : convert_error(db, err);
 }

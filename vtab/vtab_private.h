@@ -66,7 +66,8 @@ struct vtabi_host {
     sqlite3 *db;
     unsigned refs; /* module, functions, tables */
     struct vtabi_link *links;
-    char *default_dir; /* what ringlet_open or ringlet_connect set, or NULL */
+    struct vtabi_table *tables; /* all connected tables, linked by `next` */
+    char *default_dir;          /* what ringlet_open or ringlet_connect set, or NULL */
     bool default_contacts;
     char **connected; /* what ringlet_connect was called with in this session, parsed */
     size_t connected_count;
@@ -119,7 +120,10 @@ enum { VTABI_HIDDEN_NAMES = 2 };
 struct vtabi_table {
     sqlite3_vtab base; /* first */
     struct vtabi_host *host;
+    struct vtabi_table *next;
     struct vtabi_link *link; /* resolved at first use */
+    /* The link for which the table was declared SQLITE_VTAB_INNOCUOUS, or NULL. */
+    const struct vtabi_link *innocuous_link;
     struct vtabi_binding *binding;
     char *schema, *name;     /* SQLite's */
     struct base_arena arena; /* what the definition says */
@@ -129,6 +133,7 @@ struct vtabi_table {
     bool attached;              /* attach form: columns are kept in a shadow table */
     bool long_names;            /* short_names='no' */
     struct base_slice *columns; /* declared user columns, by name */
+    const struct vtabi_declared *declared; /* the same columns with their types and collations */
     int column_count;
     int column_first; /* declared index of the first user column */
     int column_key;
@@ -136,6 +141,7 @@ struct vtabi_table {
     struct base_slice allow_name;                       /* "allow_filtering", or the long one */
     /* Transaction. */
     bool joined, wrote;
+    bool may_write; /* the read-only check passed for the current transaction */
     unsigned sync_round;
     /* The latest scan's consistency level and start, for the writes that follow it. */
     int scan_consistency;
@@ -186,7 +192,7 @@ BASE_MUST int vtabi_define_parse(struct base_arena *arena, int argc, const char 
 struct vtabi_declared {
     struct base_slice name;
     const char *sql_type;
-    const char *collation; /* NULL: BINARY */
+    const char *collation;
 };
 /* Add to an error what may have been meant by the word that it is about, in quotes or behind a dot:
  * a type, an option, a column, a keyspace, a table. schema may be NULL. */
@@ -199,11 +205,47 @@ const char *vtabi_sql_type(const struct base_type *type);
 BASE_MUST int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *columns,
                             int count, struct base_err *err);
 
+/* define.c: the shadow table NAME_columns. For a table that has none, these functions do nothing.
+ * They return EXISTS if another object has the name that the shadow table needs. */
+
+struct vtabi_shadow {
+    struct vtabi_declared *columns; /* in the table's arena */
+    int count;                      /* 0: there is no shadow table */
+    bool lacks_collations;          /* written by release 0.2.0: BINARY stands in for them */
+};
+BASE_MUST int vtabi_shadow_create(const struct vtabi_table *table,
+                                  const struct vtabi_declared *columns, int count,
+                                  struct base_err *err);
+BASE_MUST int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out,
+                                struct base_err *err);
+/* `name` is the new name of the virtual table. */
+BASE_MUST int vtabi_shadow_rename(const struct vtabi_table *table, const char *name,
+                                  struct base_err *err);
+BASE_MUST int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err);
+
+/* value.c: SQL on the host connection. Formats are those of sqlite3_mprintf. */
+
+BASE_MUST int vtabi_exec(sqlite3 *db, struct base_err *err, const char *format, ...);
+BASE_MUST int vtabi_prepare(sqlite3 *db, sqlite3_stmt **out, struct base_err *err,
+                            const char *format, ...);
+/* Finalizes a statement and returns the error of its last step. */
+BASE_MUST int vtabi_finalize(sqlite3 *db, sqlite3_stmt *statement, struct base_err *err);
+
+/* host.c: read-only connections. The link need not be open. */
+
+#define VTABI_STORE_SUFFIX "-ringlet" /* of the data directory beside a database file */
+/* Returns READONLY if the connection may not change the link's store or cluster. */
+BASE_MUST int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err);
+/* The same without PRAGMA query_only, for statements to which SQLite applies that itself. */
+BASE_MUST int vtabi_check_files_writable(const struct vtabi_link *link, struct base_err *err);
+
 /* table.c. */
 
 extern const sqlite3_module vtabi_module;
 /* Link and binding are there and current. CLOSED, NOTFOUND, STALE, and what opening says. */
 BASE_MUST int vtabi_table_bind(struct vtabi_table *table, struct base_err *err);
+/* Returns the connected table of this name, or NULL. */
+struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema, const char *name);
 struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding);
 void vtabi_binding_release(struct vtabi_binding *binding);
 /* "readings.celsius" for messages. */

@@ -57,6 +57,8 @@ static int authorize(void *ctx, int action, const char *first, const char *secon
                 return SQLITE_DENY;
         return SQLITE_OK;
     case SQLITE_PRAGMA:
+        if (!second && sqlite3_stricmp(first, "query_only") == 0)
+            return SQLITE_OK; /* the extension reads it before a write */
         for (size_t i = 0; i < BASE_COUNT(pragmas); i++)
             if (sqlite3_stricmp(first, pragmas[i]) == 0)
                 return SQLITE_OK;

@@ -46,6 +46,7 @@ enum cql_error_number cql_error_code(int rc, const struct cql_outcome *outcome)
     case BASE_E_EXISTS:
         return CQL_ERROR_ALREADY_EXISTS;
     case BASE_E_UNAUTHORIZED:
+    case BASE_E_READONLY:
         return CQL_ERROR_UNAUTHORIZED;
     case BASE_E_FUNCTION:
         return CQL_ERROR_FUNCTION_FAILURE;

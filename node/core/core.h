@@ -224,6 +224,11 @@ struct node {
     /* Among processes (node/share/): */
     struct nodei_sharing *sharing;       /* the owner's */
     struct nodei_attachment *attachment; /* the others' */
+    /* Reading without owning the directory (docs/decisions/0041): */
+    atomic_bool is_reader;   /* the node does not become the owner before node_enable_writes */
+    atomic_bool reads_files; /* it has no owner to ask, and reads through a replica */
+    bool is_replica;         /* this is such a replica: its catalog and store are read-only */
+    bool has_unbuilt_views;  /* a replica's: a materialized view is incomplete */
     /* Written while the store changes hands, over I/O; read by who uses it outside of a session. */
     pthread_rwlock_t owner_lock;
 };
@@ -241,6 +246,8 @@ struct nodei_life {
     void (*fork)(struct node *node, enum nodei_fork_phase phase);
     /* A daemon wants the directory: give it up, if that can be. Nobody visits any more. */
     void (*yield)(struct node *node);
+    /* Implements node_enable_writes for a node whose is_reader is set. */
+    int (*enable_writes)(struct node *node, struct base_err *err);
 };
 
 /* node_open with a configuration file between the directory's own and the options, as a member of a
@@ -317,6 +324,8 @@ struct node_session {
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* USE */
     bool (*interrupted)(void *ctx);
     void *interrupt_ctx;
+    int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */
+    void *check_write_ctx;
     bool is_callers; /* with a reference to the node; else the node's own */
     bool unlogged;
     bool has_locks; /* alone: of node->condition_mutexes those of what it reads and writes now */

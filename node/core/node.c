@@ -29,6 +29,13 @@ int nodei_check_usable(const struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
+int node_enable_writes(struct node *node, struct base_err *err)
+{
+    if (BASE_LIKELY(!atomic_load_explicit(&node->is_reader, memory_order_acquire)))
+        return BASE_OK;
+    return node->life->enable_writes(node, err);
+}
+
 int nodei_health(struct node *node, struct base_err *err)
 {
     struct lsm_stats stats;

@@ -9,6 +9,7 @@
  *     condition.
  *  2. The mutex is held over a fork, and with it what a child must find whole (node/fork.c). A
  *     child has the same nodes, but for temporary ones, which end with their process. */
+#include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -77,6 +78,11 @@ static int identify(const struct node_config *config, struct stat *st, struct ba
     }
     if (!dir || !dir[0])
         return base_err_set(err, BASE_E_CONFIG, "open a node: no data directory was named");
+    if (config->read_only && stat(dir, st) != 0 && errno == ENOENT)
+        return base_err_set(err, BASE_E_READONLY,
+                            "data directory %s does not exist, and a read-only connection cannot "
+                            "create it",
+                            dir);
     int rc = base_fs_mkdir(node_posix_fs(), dir, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "data directory");

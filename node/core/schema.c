@@ -50,7 +50,7 @@ struct base_schema *node_schema(struct node *node)
     return schema;
 }
 
-uint64_t node_schema_epoch(const struct node *node)
+uint64_t node_schema_epoch(struct node *node)
 {
     return atomic_load_explicit(&node->bulletin->schema_epoch, memory_order_acquire);
 }

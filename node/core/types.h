@@ -19,6 +19,11 @@ struct node_config {
     size_t option_count;
     struct base_log *log; /* may be NULL; must outlive the node */
     bool temporary;       /* remove the directory at the last release (":memory:") */
+    /* The caller will not write: nothing in the directory is created or changed, and no write
+     * permission is needed. node_prepare_write lifts this (docs/decisions/0041). */
+    bool read_only;
+    /* The file whose owner and group a new directory gets when root creates it; may be NULL. */
+    const char *owner_file;
     /* A guest: coordinates here and stores nothing; dir is not looked at. What node_contacts_parse
      * made: "127.0.0.1:7000,…", behind one "https://" if so; then options may name
      * server_encryption_options.ca, .certificate and .key. */

@@ -2,6 +2,7 @@
  * /api/v1/cql. Every answer is DONE: whatever waits for the disk or for peers waits here, and looks
  * for interrupts as the session's other requests do. Writes take part in the session's
  * transaction. */
+#include <ctype.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -341,6 +342,33 @@ static bool goes_there(const struct node_query *query)
            !(session->txn.open && writes);
 }
 
+static bool starts_with_keyword(struct base_slice text, const char *keyword)
+{
+    const size_t len = strlen(keyword);
+    while (text.len && isspace(text.data[0]))
+        text = base_slice(text.data + 1, text.len - 1);
+    return text.len > len &&
+           base_slice_equal_nocase(base_slice(text.data, len), base_slice_str(keyword));
+}
+
+/* Tests whether the statement can change data, the schema or roles. A statement that only a foreign
+ * cluster understands counts as a write unless its first word rules that out. */
+static bool is_write(const struct node_query *query)
+{
+    if (query->is_foreign)
+        return !starts_with_keyword(query->text, "SELECT") &&
+               !starts_with_keyword(query->text, "LIST") &&
+               !starts_with_keyword(query->text, "DESC");
+    const enum cql_statement_kind kind = cql_prepared_kind(query->prepared);
+    if (kind != CQL_TRANSACTION)
+        return kind != CQL_SELECT && kind != CQL_USE && kind != CQL_DESCRIBE &&
+               kind != CQL_LIST_ROLES;
+    const struct cql_statement *part = cql_prepared_statement(query->prepared)->modify.statements;
+    while (part && part->kind == CQL_SELECT)
+        part = part->next;
+    return part != NULL;
+}
+
 static void begin(struct node_query *query, const struct cql_value *values, size_t value_count,
                   const struct node_query_options *options)
 {
@@ -381,6 +409,8 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     struct cql_exec *exec = &query->exec;
     *result = NULL;
     int rc = nodei_check_usable(query->client.session->node, err);
+    if (rc == BASE_OK && is_write(query))
+        rc = node_prepare_write(query->client.session, err);
     if (rc != BASE_OK)
         return rc;
     begin(query, values, value_count, options);

@@ -19,6 +19,8 @@ int nodei_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx, st
         struct base_schema *schema = node_schema(node);
         rc = analyze(session, &arena, schema, ctx, &change, &nothing, err);
         if (rc == BASE_OK && !nothing)
+            rc = node_prepare_write(session, err);
+        if (rc == BASE_OK && !nothing)
             rc = node->backend->change(node, &change, err);
         base_schema_release(schema);
         base_arena_fini(&arena);

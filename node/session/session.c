@@ -64,6 +64,19 @@ void node_session_on_interrupt(struct node_session *session, bool (*interrupted)
     session->interrupt_ctx = ctx;
 }
 
+void node_session_on_write(struct node_session *session,
+                           int (*check)(void *ctx, struct base_err *err), void *ctx)
+{
+    session->check_write = check;
+    session->check_write_ctx = ctx;
+}
+
+int node_prepare_write(struct node_session *session, struct base_err *err)
+{
+    int rc = session->check_write ? session->check_write(session->check_write_ctx, err) : BASE_OK;
+    return rc == BASE_OK ? node_enable_writes(session->node, err) : rc;
+}
+
 /* Consistency levels. */
 
 int nodei_check_consistency(int consistency, bool is_write, struct base_err *err)

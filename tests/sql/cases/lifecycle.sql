@@ -25,7 +25,7 @@ INSERT INTO r(a, c, v) VALUES ('x', 3, 1);
 UPDATE r SET v = 5 WHERE a = 'x' AND c = 1;
 .reopen
 SELECT * FROM r WHERE a = 'x';
-SELECT name FROM pragma_table_list WHERE type = 'shadow' ORDER BY name;
+SELECT name FROM sqlite_schema WHERE name LIKE '%_columns' ORDER BY name;
 ALTER TABLE r2 RENAME TO renamed;
 SELECT a, c FROM renamed WHERE a = 'x';
 ALTER TABLE r RENAME TO other;
@@ -34,7 +34,7 @@ SELECT count(*) FROM r WHERE a = 'x';
 SELECT a, c FROM renamed WHERE a = 'x';
 DROP TABLE renamed;
 SELECT count(*) FROM r WHERE a = 'x';
-SELECT name FROM pragma_table_list WHERE type = 'shadow';
+SELECT name FROM sqlite_schema WHERE name LIKE '%_columns';
 DROP TABLE r;
 DROP TABLE r3;
 CREATE VIRTUAL TABLE r USING ringlet(lab.r);

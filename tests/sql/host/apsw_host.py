@@ -1,0 +1,152 @@
+"""Calls every function and module of the extension under apsw, in the configurations that hosts use.
+
+apsw carries a recent SQLite built with SQLITE_STRICT_SUBTYPE. Without this test, a missing or wrong flag would show
+only in such hosts. Usage: apsw_host.py EXTENSION"""
+import json
+import os
+import sys
+import tempfile
+import unittest
+
+import apsw
+
+EXTENSION = sys.argv.pop(1)
+KEYSPACE = "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
+INNOCUOUS = ["ringlet_version()", "ringlet_uuid()", "ringlet_timeuuid()"]
+DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql')", "ringlet_consistency('ONE')",
+               "ringlet_batch('logged')", "ringlet_token('lab.t', 1)", "ringlet_endpoints('lab.t', 1)",
+               "ringlet_nodetool('flush')", "ringlet_import('lab')", "ringlet_close()", "ringlet_open('app.db-ringlet')",
+               "ringlet_connect('http://127.0.0.1', 'nonsense')"]
+LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers"]
+DIRECT_ONLY_MODULES = ["ringlet_query('SELECT * FROM lab.t')", "ringlet_scan('lab.t')"]
+
+
+def names(calls):
+    return {call.split("(")[0] for call in calls}
+
+
+class Default(unittest.TestCase):
+    def configure(self, db):
+        pass
+
+    def connect(self):
+        db = apsw.Connection("app.db")
+        self.addCleanup(db.close)
+        self.configure(db)
+        db.enable_load_extension(True)
+        db.load_extension(EXTENSION)
+        return db
+
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        os.chdir(directory.name)
+        with open("script.cql", "w") as script:
+            script.write("INSERT INTO lab.t (id, name) VALUES (2, 'b');")
+        self.db = self.connect()
+        self.rows("SELECT ringlet_cql(?)", KEYSPACE)
+        self.rows("CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', id INT PRIMARY KEY, name TEXT, price DECIMAL, "
+                  "tags SET<TEXT>)")
+        self.rows("INSERT INTO t VALUES (1, 'Āé😀', '10', json_array('x'))")
+
+    def rows(self, sql, *values):
+        return self.db.execute(sql, values).fetchall()
+
+    def test_every_function_and_module_is_covered(self):
+        self.db.authorizer = None
+        for pragma, calls in ("function_list", INNOCUOUS + DIRECT_ONLY), (
+                "module_list", LISTINGS + DIRECT_ONLY_MODULES + ["ringlet"]):
+            public = {row[0] for row in self.rows("PRAGMA " + pragma) if row[0].startswith("ringlet")}
+            self.assertEqual(public, names(calls))
+
+    def test_functions(self):
+        for call in INNOCUOUS + DIRECT_ONLY[:-1]:
+            self.rows("SELECT " + call)
+        with self.assertRaisesRegex(apsw.SQLError, "no option"):
+            self.rows("SELECT " + DIRECT_ONLY[-1])
+
+    def test_modules(self):
+        for module in LISTINGS + DIRECT_ONLY_MODULES:
+            self.rows("SELECT * FROM " + module)
+
+    def test_json_results_keep_their_subtype(self):
+        for value in ("ringlet_cql('SELECT id FROM lab.t')", "ringlet_endpoints('lab.t', 1)",
+                      "ringlet_nodetool('version')", "tags"):
+            (text,), = self.rows(f"SELECT json_array({value}) FROM t WHERE id = 1")
+            self.assertNotIsInstance(json.loads(text)[0], str, value)
+
+    def test_attached_table_lifecycle(self):
+        self.rows("CREATE VIRTUAL TABLE a USING ringlet(lab.t)")
+        self.rows("ALTER TABLE a RENAME TO b")
+        self.db.close()
+        self.db = self.connect()
+        self.assertEqual(self.rows("SELECT name, price FROM b WHERE id = 1"), [("Āé😀", "10")])
+        self.rows("DROP TABLE b")
+        self.assertEqual(self.rows("SELECT name FROM sqlite_schema"), [("t",)])
+
+    def test_import_twice(self):
+        for _ in range(2):
+            self.rows("SELECT ringlet_import('lab')")
+            self.assertEqual(self.rows("SELECT name FROM lab.t WHERE id = 1"), [("Āé😀",)])
+
+    def test_users_table_with_the_shadow_suffix_is_writable(self):
+        self.rows("CREATE TABLE t_columns(x)")
+        self.db.close()
+        self.db = self.connect()
+        self.rows("INSERT INTO t_columns VALUES (1)")
+        self.rows("DROP TABLE t")
+        self.assertEqual(self.rows("SELECT x FROM t_columns"), [(1,)])
+
+    def test_loading_twice_keeps_the_state(self):
+        self.rows("SELECT ringlet_consistency('ALL')")
+        self.db.load_extension(EXTENSION)
+        self.assertEqual(self.rows("SELECT ringlet_consistency()"), [("ALL",)])
+
+    def test_schema_may_use_innocuous_functions_and_its_own_tables(self):
+        self.rows(f"CREATE TABLE local(id, a DEFAULT ({INNOCUOUS[0]}), b DEFAULT ({INNOCUOUS[1]}), "
+                  f"c DEFAULT ({INNOCUOUS[2]}))")
+        self.rows("CREATE TRIGGER copy AFTER INSERT ON local BEGIN INSERT INTO t(id) VALUES (new.id); END")
+        self.rows("CREATE VIEW five AS SELECT id FROM t WHERE id = 5")
+        self.rows("INSERT INTO local(id) VALUES (5)")
+        self.assertEqual(self.rows("SELECT * FROM five"), [(5,)])
+
+    def test_schema_may_not_use_the_rest(self):
+        for i, source in enumerate(DIRECT_ONLY + ["* FROM " + module for module in DIRECT_ONLY_MODULES]):
+            self.rows(f"CREATE VIEW v{i} AS SELECT {source}")
+            with self.assertRaisesRegex(apsw.SQLError, "unsafe use"):
+                self.rows(f"SELECT * FROM v{i}")
+
+
+class Hardened(Default):
+    def configure(self, db):
+        db.config(apsw.SQLITE_DBCONFIG_DEFENSIVE, 1)
+        for option in apsw.SQLITE_DBCONFIG_TRUSTED_SCHEMA, apsw.SQLITE_DBCONFIG_DQS_DDL, apsw.SQLITE_DBCONFIG_DQS_DML:
+            db.config(option, 0)
+
+    def test_untrusted_schema_does_not_reach_other_stores(self):
+        self.rows("CREATE VIRTUAL TABLE named USING ringlet(lab.t, node='app.db-ringlet')")
+        for i, table in enumerate(["named"] + LISTINGS):
+            self.rows(f"CREATE VIEW v{i} AS SELECT * FROM {table}")
+            with self.assertRaisesRegex(apsw.SQLError, "unsafe use"):
+                self.rows(f"SELECT * FROM v{i}")
+        self.rows("CREATE VIEW own AS SELECT id FROM t WHERE id = 1")
+        self.rows("SELECT ringlet_close()")
+        self.rows("SELECT ringlet_open('other')")
+        with self.assertRaisesRegex(apsw.SQLError, "trusted_schema"):
+            self.rows("SELECT * FROM own")
+
+
+class Utf16(Default):
+    def configure(self, db):
+        db.execute("PRAGMA encoding = 'UTF-16le'")
+
+
+class WithoutIntrospection(Default):
+    """An ignored pragma returns no rows, like one that SQLITE_OMIT_INTROSPECTION_PRAGMAS removed."""
+
+    def configure(self, db):
+        db.authorizer = lambda action, name, *rest: (
+            apsw.SQLITE_IGNORE if action == apsw.SQLITE_PRAGMA and name != "query_only" else apsw.SQLITE_OK)
+
+
+unittest.main()
