@@ -47,7 +47,8 @@ role(A) ::= STRING(T). {
     A = text ? text->text : (struct base_slice){0};
 }
 role_target ::= role(N). { p->statement->target.name = N; }
-user_target ::= IDENT(T). { p->statement->target.name = cqli_identifier(p, T); }
+/* Unlike a role name, an unquoted user name keeps its case. */
+user_target ::= IDENT(T). { p->statement->target.name = base_slice(T.start, T.len); }
 user_target ::= STRING(T). {
     const struct cql_term *text = cqli_term(p, CQL_TERM_STRING, T);
     if (text)
