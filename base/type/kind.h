@@ -104,6 +104,13 @@ static inline bool basei_is_scalar(const struct base_type *type)
 {
     return type->kind < BASE_TYPE_LIST;
 }
+/* Returns true if element `i` of a value in a result may be null. Stored collections have no null
+ * elements, but selectors such as ttl(a_set) and [a, b] produce them. */
+static inline bool basei_result_may_be_null(const struct base_type *type, uint32_t i)
+{
+    return base_type_has_fields(type) || type->kind == BASE_TYPE_LIST ||
+           (type->kind == BASE_TYPE_MAP && i % 2 == 1);
+}
 /* Bytes of each element of a vector of this element type, 0 when elements carry their lengths. */
 size_t basei_vector_element_size(const struct base_type *element);
 /* Is the zero-length value one of the type's values, apart from all others? (What Cassandra may

@@ -455,7 +455,6 @@ static int put_element(const struct base_type *type, uint32_t i, struct base_sli
                        struct base_err *err)
 {
     const bool is_map = type->kind == BASE_TYPE_MAP, is_key = is_map && i % 2 == 0;
-    const bool fields = base_type_has_fields(type);
     const struct base_type *inner = base_type_element(type, i);
     int rc = i == 0 ? BASE_OK : base_buf_put_str(out, is_map && !is_key ? ": " : ", ");
     if (rc == BASE_OK && type->kind == BASE_TYPE_UDT) {
@@ -466,7 +465,7 @@ static int put_element(const struct base_type *type, uint32_t i, struct base_sli
     if (rc != BASE_OK)
         return rc;
     if (is_null)
-        return fields ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
+        return basei_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     return is_key ? put_key(inner, element, style, out, err)
                   : basei_value_put_json(inner, element, style, out, err);
 }

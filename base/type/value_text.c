@@ -155,7 +155,6 @@ static int put_element(const struct base_type *type, uint32_t i, struct base_sli
                        bool is_null, struct base_buf *out)
 {
     const bool is_map = type->kind == BASE_TYPE_MAP;
-    const bool fields = base_type_has_fields(type);
     int rc = i == 0 ? BASE_OK : base_buf_put_str(out, is_map && i % 2 ? ": " : ", ");
     if (rc == BASE_OK && type->kind == BASE_TYPE_UDT) {
         rc = basei_put_identifier(out, type->field_names[i]);
@@ -165,7 +164,7 @@ static int put_element(const struct base_type *type, uint32_t i, struct base_sli
     if (rc != BASE_OK)
         return rc;
     if (is_null)
-        return fields ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
+        return basei_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     return put_value(base_type_element(type, i), element, false, out);
 }
 

@@ -411,12 +411,31 @@ static int put_value(const struct cli_format *f, const struct base_type *type,
     }
 }
 
+/* Returns true if the value is well formed. Unlike base_value_validate it accepts null elements,
+ * which occur in results such as ttl() of a collection. */
+static bool is_printable(const struct base_type *type, struct base_slice value)
+{
+    struct base_elements it;
+    if (!base_type_is_collection(type) && !base_type_has_fields(type))
+        return type->kind == BASE_TYPE_CUSTOM || base_value_validate(type, value, NULL) == BASE_OK;
+    if (!base_elements_begin(&it, type, value))
+        return false;
+    for (uint32_t i = 0; it.left; i++) {
+        struct base_slice element;
+        bool is_null;
+        if (!base_elements_next(&it, &element, &is_null) ||
+            (!is_null && !is_printable(base_type_element(type, i), element)))
+            return false;
+    }
+    return base_reader_left(&it.reader) == 0;
+}
+
 int cli_format_value(const struct cli_format *format, const struct base_type *type,
                      const struct cql_value *value, struct cli_text *out)
 {
     if (value->state != CQL_VALUE_SET)
         return put_str(out, CLI_RED, format->null);
-    if (type->kind != BASE_TYPE_CUSTOM && base_value_validate(type, value->bytes, NULL) != BASE_OK)
+    if (!is_printable(type, value->bytes))
         return put_blob(value->bytes, out);
     return put_value(format, type, value->bytes, false, out);
 }

@@ -53,3 +53,10 @@ SELECT ringlet_cql('UPDATE lab.t SET l[1] = 99 WHERE id = 4');
 SELECT l, s, m, u FROM t WHERE id = 4;
 COMMIT;
 SELECT l, s, m, u FROM t WHERE id = 4;
+-- Lists in results may have null elements.
+INSERT INTO t(id, s, u) VALUES (5, '["a", "b"]', '{"floor": 1}');
+UPDATE t SET tu = '[1, "x"]' WHERE id = 5;
+SELECT ringlet_cql('SELECT ttl(s) AS s, ttl(u) AS u, [ttl(tu), id] AS l FROM lab.t WHERE id = 5');
+SELECT row FROM ringlet_query('SELECT ttl(s) AS s, toJson(ttl(s)) AS j FROM lab.t WHERE id = 5');
+SELECT row FROM ringlet_query('SELECT JSON ttl(s) AS s FROM lab.t WHERE id = 5');
+SELECT row FROM ringlet_scan('lab.t', 'id, ttl(s) AS s') WHERE row ->> 'id' = 5;
