@@ -47,6 +47,7 @@ struct nodei_statement {
     struct nodei_place *places;
     size_t count, cap;
     size_t condition_count; /* of its WHERE */
+    bool is_widened;        /* its conditions may match more rows than were asked for */
     size_t group;           /* write.c: what it is sent with */
     /* Who has it: of the last table and partition that were put. */
     struct base_slice keyspace;
@@ -254,7 +255,11 @@ struct nodei_select_place {
     struct base_reader keys; /* of cmd->row_keys: those to come */
     size_t keys_max;         /* in one SELECT */
     size_t key_count;        /* in the latest */
+    bool fetches_static_row; /* select any one row of the partition, for its static columns */
 };
+/* Returns true if a partition's static row is needed even when the server has no row in the
+ * command's slices: the session's transaction may have inserted one there. */
+bool nodei_select_needs_static_row(const struct base_table *table, const struct base_read *cmd);
 BASE_MUST int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
                                const struct base_read *cmd, const struct nodei_selection *selection,
                                struct nodei_select_place *place, struct base_err *err);
@@ -264,7 +269,8 @@ struct nodei_foreign_page {
     const struct base_table *table;
     const struct base_read *cmd;
     const struct nodei_selection *selection;
-    int64_t now_s; /* when the page came: TTLs count from there */
+    int64_t now_s;      /* when the page came: TTLs count from there */
+    bool has_partition; /* set when a partition is put; never cleared here */
     struct base_buf key, pkey, ckey, originals, row, page, keys;
 };
 void nodei_foreign_page_init(struct nodei_foreign_page *rows);

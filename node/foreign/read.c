@@ -116,6 +116,9 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     p->rows.now_s = node_now_s(p->foreign->node);
     if (rc == BASE_OK)
         rc = nodei_foreign_page_put(&p->rows, &reply.result, err);
+    if (rc == BASE_OK && !p->more && p->cmd.pkey.len && !p->rows.has_partition &&
+        !p->place.fetches_static_row && nodei_select_needs_static_row(p->table, &p->cmd))
+        p->more = p->place.fetches_static_row = true;
     *page = base_buf_view(&p->rows.page);
     *more = p->more;
     return rc;
@@ -247,6 +250,7 @@ static int open_pages(struct node_session *session, const struct base_table *tab
                                            .keys_max = NODEI_FOREIGN_KEYS_AHEAD};
     p->keys = p->place.keys;
     p->is_long = false;
+    p->rows.has_partition = false;
     p->rows.table = table;
     p->rows.cmd = &p->cmd;
     p->rows.selection = &p->selection;

@@ -248,13 +248,14 @@ static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
     if (selection->key_count &&
         base_slice_compare(base_buf_view(&rows->pkey), rows->cmd->start_pkey) < 0)
         return BASE_OK;
-    if (is_row && !is_in(&rows->cmd->slices, base_buf_view(&rows->ckey)))
-        return BASE_OK;
+    /* A row beside the slices still contributes the static row. */
+    is_row = is_row && is_in(&rows->cmd->slices, base_buf_view(&rows->ckey));
     struct base_slice pkey = selection->key_count ? base_buf_view(&rows->pkey) : rows->cmd->pkey;
     if (!base_slice_equal(pkey, base_buf_view(last))) {
         rc = put_row(rows, cells, BASE_COLUMN_STATIC, err);
         if (rc != BASE_OK || (!is_row && !rows->row.len))
             return rc;
+        rows->has_partition = true;
         base_buf_reset(last);
         rc = base_buf_put_slice(last, pkey);
         if (rc == BASE_OK)

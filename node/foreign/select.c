@@ -3,7 +3,8 @@
 #include "base/type/key.h"
 #include "node/foreign/foreign_private.h"
 
-#define ROWS_MAX 64 /* by their keys, in one SELECT: Cassandra takes 100 */
+#define ROWS_MAX 64          /* by their keys, in one SELECT: Cassandra takes 100 */
+#define OPERAND_LEN_MAX 1024 /* bytes: storage-attached indexes may skip longer values */
 
 /* Static columns are always: whether there is one makes a partition without rows a row. */
 static bool is_wanted(const struct base_read *cmd, const struct base_column *column)
@@ -84,20 +85,77 @@ static int put_slices(struct nodei_statement *s, const struct base_table *table,
                  : nodei_put_range(s, table, &slices->ranges[i], false, err);
 }
 
-/* Equalities that an index may answer: what is left out for them is judged again by who reads. */
+static bool is_whole_partition(const struct base_slices *slices)
+{
+    return slices->count == 1 && !slices->ranges[0].lo.len && !slices->ranges[0].hi.len;
+}
+
+bool nodei_select_needs_static_row(const struct base_table *table, const struct base_read *cmd)
+{
+    return cmd->no_index && table->static_count && cmd->slices.count &&
+           !is_whole_partition(&cmd->slices);
+}
+
+/* Returns true if an index finds every value that equals `operand`. Indexes omit empty and long
+ * values, and some look up the bytes, which differ between equal decimals or composite values. */
+static bool is_indexable(const struct base_type *type, struct base_slice operand)
+{
+    return operand.len > 0 && operand.len <= OPERAND_LEN_MAX && type->kind != BASE_TYPE_DECIMAL &&
+           type->param_count == 0;
+}
+
+static bool filters_clustering(const struct base_table *table, const struct base_read *cmd)
+{
+    for (size_t i = 0; i < cmd->filter_count; i++) {
+        const struct base_column *column = base_table_column_by_id(table, cmd->filters[i].column);
+        if (column && column->kind == BASE_COLUMN_CLUSTERING)
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if filter `i` can be added to the SELECT without making it invalid or losing rows.
+ * CQL allows no second restriction on a column that has an equality, and does not combine an index
+ * with IN or ORDER BY. */
+static bool can_push_filter(const struct base_table *table, const struct base_read *cmd, size_t i)
+{
+    const struct base_filter *filter = &cmd->filters[i];
+    const struct base_column *column = base_table_column_by_id(table, filter->column);
+    if (cmd->no_index || cmd->reversed || cmd->row_keys.len || cmd->slices.count != 1 ||
+        filter->op != BASE_FILTER_EQ || !column || !is_indexable(column->type, filter->operand))
+        return false;
+    for (size_t k = 0; k < i; k++)
+        if (cmd->filters[k].column == filter->column && cmd->filters[k].op == BASE_FILTER_EQ)
+            return false;
+    /* Cassandra's secondary index on a partition key column misses partitions that have only a
+     * static row. One on a static column can miss rows under a clustering restriction. */
+    switch (column->kind) {
+    case BASE_COLUMN_PARTITION_KEY:
+        return !table->static_count && !cmd->pkey.len && !cmd->start_pkey.len &&
+               cmd->token_after == INT64_MIN && cmd->token_upto == INT64_MAX;
+    case BASE_COLUMN_CLUSTERING:
+        return is_whole_partition(&cmd->slices);
+    case BASE_COLUMN_STATIC:
+        return is_whole_partition(&cmd->slices) && !filters_clustering(table, cmd);
+    case BASE_COLUMN_REGULAR:
+        break;
+    }
+    return true;
+}
+
+/* Appends the equalities that an index may answer, and returns true if there is one. This only
+ * saves traffic: the reader evaluates all filters again. */
 static bool put_filters(struct nodei_statement *s, const struct base_table *table,
                         const struct base_read *cmd)
 {
     bool any = false;
-    for (size_t i = 0; i < cmd->filter_count && !cmd->no_index && !cmd->reversed; i++) {
-        const struct base_filter *filter = &cmd->filters[i];
-        const struct base_column *column = base_table_column_by_id(table, filter->column);
-        if (filter->op != BASE_FILTER_EQ || !column || base_type_is_multicell(column->type))
+    for (size_t i = 0; i < cmd->filter_count; i++) {
+        if (!can_push_filter(table, cmd, i))
             continue;
         nodei_put_where(s);
-        nodei_put_name(s, column->name);
+        nodei_put_name(s, base_table_column_by_id(table, cmd->filters[i].column)->name);
         nodei_put_text(s, " = ");
-        nodei_put_value(s, filter->operand, false);
+        nodei_put_value(s, cmd->filters[i].operand, false);
         any = true;
     }
     return any;
@@ -113,12 +171,23 @@ static void put_order(struct nodei_statement *s, const struct base_table *table)
     }
 }
 
-/* From the first slice to the last. */
-static struct base_range span(const struct base_slices *slices)
+/* Returns the range to select from each of several partitions: from the first slice to the last,
+ * or everything if the static row must be seen. */
+static struct base_range span(const struct base_table *table, const struct base_read *cmd)
 {
-    return slices->count
+    const struct base_slices *slices = &cmd->slices;
+    return slices->count && !nodei_select_needs_static_row(table, cmd)
                ? (struct base_range){slices->ranges[0].lo, slices->ranges[slices->count - 1].hi}
                : (struct base_range){0};
+}
+
+/* Returns true if the server may apply the command's limit per partition. Rows that are discarded
+ * here, or hidden by the session's transaction, must not count towards it. */
+static bool can_push_limit(const struct nodei_statement *s, const struct base_read *cmd)
+{
+    return cmd->row_keys.len && cmd->partition_row_limit > 0 &&
+           cmd->partition_row_limit < INT32_MAX && !cmd->no_index && !cmd->filter_count &&
+           cmd->slices.count == 1 && !s->is_widened;
 }
 
 int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
@@ -142,11 +211,11 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
     nodei_put_table(s, table);
     if (cmd->pkey.len) {
         rc = nodei_put_partition(s, table, cmd->pkey, err);
-        if (rc == BASE_OK && slices)
+        if (rc == BASE_OK && slices && !place->fetches_static_row)
             rc = put_slices(s, table, cmd, place->slice, &done, err);
         done += place->slice;
     } else if (cmd->row_keys.len) {
-        const struct base_range all = span(&cmd->slices);
+        const struct base_range all = span(table, cmd);
         rc = nodei_put_partitions(s, table, &place->keys, place->keys_max, &place->key_count, err);
         if (rc == BASE_OK)
             rc = nodei_put_range(s, table, &all, false, err);
@@ -158,7 +227,7 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
             put_token(s, table, ") > ", after);
         if (cmd->token_upto != INT64_MAX)
             put_token(s, table, ") <= ", cmd->token_upto);
-        const struct base_range all = span(&cmd->slices);
+        const struct base_range all = span(table, cmd);
         filters = all.lo.len || all.hi.len;
         rc = nodei_put_range(s, table, &all, false, err);
     }
@@ -167,11 +236,11 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
     filters |= put_filters(s, table, cmd);
     if (cmd->reversed)
         put_order(s, table);
-    /* Rows that our own transaction hides would be missing behind the limit. */
-    if (cmd->row_keys.len && cmd->partition_row_limit < INT32_MAX && !cmd->no_index) {
+    if (can_push_limit(s, cmd)) {
         nodei_put_text(s, " PER PARTITION LIMIT ");
         nodei_put_int(s, (int32_t)cmd->partition_row_limit);
     }
+    nodei_put_text(s, place->fetches_static_row ? " LIMIT 1" : "");
     nodei_put_text(s, filters ? " ALLOW FILTERING" : "");
     place->slice = done < slices ? done : 0;
     return s->rc == BASE_OK ? BASE_OK

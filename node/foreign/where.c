@@ -141,6 +141,7 @@ static int put_ends(struct nodei_statement *s, const struct base_table *table, s
         widen(lo, shared, true);
         widen(hi, shared, false);
         tuple = false;
+        s->is_widened = true;
     }
     size_t from = tuple ? 0 : shared; /* tuples begin at the first column */
     for (size_t i = 0; i < from; i++) {

@@ -33,3 +33,16 @@ SELECT a, c FROM r JOIN (SELECT 5 AS x UNION SELECT 6) ON v = x WHERE c < 20 ORD
 SELECT ringlet_cql('DROP INDEX lab.r_v_idx');
 .reopen
 SELECT a, c FROM r WHERE v = 3;
+-- Filters that CQL cannot combine, or that an index would answer differently, are evaluated locally.
+CREATE VIRTUAL TABLE f USING ringlet(keyspace='lab', p INT, q INT, c INT, s INT STATIC, v INT, w TEXT, PRIMARY KEY ((p, q), c));
+SELECT ringlet_cql('CREATE INDEX ON lab.f (' || column1 || ')') FROM (VALUES ('q'), ('c'), ('s'), ('v'), ('w'));
+INSERT INTO f VALUES (1, 1, 1, 7, 5, ''), (1, 1, 2, 7, 6, 'x');
+INSERT INTO f(p, q, s) VALUES (2, 1, 8);
+SELECT c FROM f WHERE p = 1 AND q = 1 AND (v, v) = (5, 5);
+SELECT c FROM f WHERE p = 1 AND q = 1 AND (v, v) = (5, 6);
+SELECT c FROM f WHERE p = 1 AND q = 1 AND (c, c, q) = (2, 2, 1);
+SELECT c FROM f WHERE p = 1 AND q = 1 AND c IN (1, 2) AND v = 6 AND w = 'x';
+SELECT c FROM f WHERE p = 1 AND q = 1 AND c > 1 AND s = 7;
+SELECT c FROM f WHERE w = '';
+SELECT count(*) FROM f WHERE w = hex(zeroblob(40000));
+SELECT count(*) FROM f WHERE q = 1 AND allow_filtering = 1;

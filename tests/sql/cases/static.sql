@@ -21,3 +21,11 @@ DELETE FROM r WHERE a = 'x';
 SELECT count(*) FROM r WHERE a = 'x';
 INSERT INTO r(a, v) VALUES ('y', 1);
 INSERT INTO r(a) VALUES ('y');
+-- A row that the open transaction has inserted shows the stored static value.
+INSERT INTO r VALUES ('z', 1, 'stored', 1);
+BEGIN;
+INSERT INTO r(a, c, v) VALUES ('z', 5, 5);
+SELECT c, s FROM r WHERE a = 'z' AND c = 5;
+SELECT c, s FROM r WHERE a = 'z' AND c > 2 ORDER BY c DESC;
+SELECT c, s FROM r WHERE a = 'z' AND c = 4;
+ROLLBACK;
