@@ -27,7 +27,8 @@ struct job {
     unsigned jobs;
     int consistency;
     bool unchecked, follows;
-    struct cli_written *written;
+    struct cli_written *written, *attempts;
+    struct base_buf caveats; /* warnings about the current pass, not printed yet */
     int64_t began_us;
     char state_path[CLI_STATE_PATH_MAX]; /* empty: none */
     FILE *state;
@@ -133,10 +134,45 @@ static void read_state(const struct job *job, struct cli_table_copy *copy)
 /* One look at all tables. */
 struct pass {
     unsigned number;
-    bool raises;  /* what did not come out equal once is written over (README.md) */
     bool skipped; /* parts that an earlier run had done */
     uint64_t changed, deleted, kept, sum;
+    uint64_t first_attempts; /* changed rows whose timestamps were not raised (README.md) */
 };
+
+static const char *const caveat_texts[CLI_CAVEAT_COUNT] = {
+    [CLI_CAVEAT_SOURCE_ELEMENTS] =
+        "collection elements and UDT fields were copied without a TTL and with the latest write "
+        "time of their row, because the source does not report their own (Cassandra 5.0 does)",
+    [CLI_CAVEAT_TARGET_ELEMENTS] =
+        "the TTLs and write times of collection elements and UDT fields were not compared, because "
+        "the target does not report them (Cassandra 5.0 does)",
+    [CLI_CAVEAT_KEY_ONLY] = "there is only a primary key, which was copied without a TTL because "
+                            "CQL does not report the TTL of a row marker",
+    [CLI_CAVEAT_ALL_EXPIRE] = "all values expire, and the copied row expires with the last of them "
+                              "because CQL does not report the TTL of a row marker",
+    [CLI_CAVEAT_TARGET_MARKER] =
+        "the TTL of the row marker was not compared, because CQL does not report it",
+    [CLI_CAVEAT_RETIMED] = "the values are equal, but the target has later write times because it "
+                           "had newer data or tombstones",
+};
+
+static int collect_caveats(struct job *job, const struct cli_table_copy *copy, struct base_err *err)
+{
+    for (int i = 0; i < CLI_CAVEAT_COUNT; i++) {
+        const unsigned long long rows = copy->caveats[i];
+        if (rows && base_buf_printf(&job->caveats, "warning: %s: in %llu row%s %s\n", copy->name,
+                                    rows, rows == 1 ? "" : "s", caveat_texts[i]) != BASE_OK)
+            return base_err_no_memory(err, "warnings");
+    }
+    return BASE_OK;
+}
+
+static void print_caveats(struct job *job)
+{
+    if (job->caveats.len)
+        fwrite(job->caveats.data, 1, job->caveats.len, stderr);
+    base_buf_reset(&job->caveats);
+}
 
 static void tell(const struct job *job, const struct cli_table_copy *copy, const struct pass *pass)
 {
@@ -159,14 +195,31 @@ static void tell(const struct job *job, const struct cli_table_copy *copy, const
     else if (!job->follows)
         printf("%s: %llu rows in %.1f s, %s\n", copy->name, rows, seconds, state);
     (void)!fflush(stdout);
+    if (copy->other_values || copy->other_times)
+        fprintf(stderr, "%s: rows that differ: %llu in values, %llu only in write times or TTLs\n",
+                copy->name, (unsigned long long)copy->other_values,
+                (unsigned long long)copy->other_times);
 }
 
 static int check(const struct job *job, struct cli_table_copy *copy, struct base_err *err)
 {
     copy->work = CLI_COPY_CHECK;
+    copy->deletes = true;
     copy->state = NULL;
     memset(copy->done, 0, sizeof copy->done);
     return job->unchecked || job->follows ? BASE_OK : cli_copy_parts(copy, err);
+}
+
+/* Returns true if the target must be read before it is written. Counters and list elements are not
+ * idempotent: writing them a second time adds them again. */
+static bool needs_comparison(const struct job *job, const struct base_table *source)
+{
+    bool has_lists = false;
+    for (size_t i = 0; i < source->column_count; i++) {
+        const struct base_type *type = source->columns[i].type;
+        has_lists |= type->kind == BASE_TYPE_LIST && base_type_is_multicell(type);
+    }
+    return job->follows || has_lists || base_table_has_counters(source);
 }
 
 static int copy_table(struct job *job, const struct base_table *source, struct pass *pass,
@@ -181,12 +234,11 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         .jobs = job->jobs,
         .consistency = job->consistency,
         .now_us = node_wall_us(),
-        .work =
-            job->follows || base_table_has_counters(source) ? CLI_COPY_DIFFERENCES : CLI_COPY_ROWS,
+        .work = needs_comparison(job, source) ? CLI_COPY_DIFFERENCES : CLI_COPY_ROWS,
         .written = job->written,
         .began_us = job->began_us,
         .deletes = job->follows,
-        .raises = pass->raises,
+        .attempts = pass->number > 1 ? job->attempts : NULL,
     };
     snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(source->keyspace),
              BASE_SLICE_ARG(source->name));
@@ -199,7 +251,8 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         return BASE_OK;
     }
     int rc = cli_copy_target(schema, source, &copy.target, err);
-    if (pass->number == 1) {
+    if (rc == BASE_OK && pass->number == 1) {
+        cli_copy_check_column_order(&job->to, source, copy.target);
         read_state(job, &copy);
         copy.state = job->state;
     }
@@ -211,10 +264,15 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         cli_copy_indexes(&job->to, source);
     if (rc == BASE_OK)
         rc = check(job, &copy, err);
+    if (rc == BASE_OK)
+        rc = collect_caveats(job, &copy, err);
     base_schema_release(schema);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "%s", name);
     tell(job, &copy, pass);
+    if (!job->follows)
+        print_caveats(job);
+    pass->first_attempts += copy.first_attempts;
     pass->changed += copy.changed;
     pass->deleted += copy.deleted;
     pass->kept += copy.kept;
@@ -228,6 +286,7 @@ static int copy_all(struct job *job, struct pass *pass, struct base_err *err)
     struct base_schema *schema = node_schema(job->from.node);
     int rc = cli_copy_schema(&job->from, &job->to, &job->names, err);
     job->different = 0;
+    base_buf_reset(&job->caveats);
     for (size_t k = 0; rc == BASE_OK && k < schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
@@ -264,13 +323,14 @@ static int follow(struct job *job, struct base_err *err)
     int rc;
     while ((rc = copy_all(job, &pass, err)) == BASE_OK) {
         const bool done = !pass.skipped && !pass.changed && !pass.deleted;
-        if (done || (last.raises && pass.sum == last.sum)) {
+        if (done || (last.number > 1 && !last.first_attempts && pass.sum == last.sum)) {
+            print_caveats(job);
             tell_end(job, &pass, done);
             job->different = !done || pass.kept;
             break;
         }
         last = pass;
-        pass = (struct pass){.number = last.number + 1, .raises = last.raises || !last.skipped};
+        pass = (struct pass){.number = last.number + 1};
         usleep(PAUSE_US);
         if (cli_copy_interrupted)
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
@@ -297,12 +357,17 @@ static int run(struct job *job, struct base_err *err)
     job->began_us = node_wall_us();
     if (rc == BASE_OK)
         rc = cli_written_new(job->began_us, &job->written, err);
+    if (rc == BASE_OK)
+        rc = cli_written_new(job->began_us, &job->attempts, err);
+    base_buf_init(&job->caveats, 64u << 20);
     if (rc == BASE_OK) {
         job->before = node_schema(job->to.node);
         rc = job->follows ? follow(job, err) : copy_once(job, err);
         base_schema_release(job->before);
     }
     cli_written_free(job->written);
+    cli_written_free(job->attempts);
+    base_buf_fini(&job->caveats);
     bool goes_on = rc != BASE_OK && job->state && ftell(job->state) > 0;
     if (job->state)
         fclose(job->state);

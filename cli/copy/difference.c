@@ -38,15 +38,70 @@ static int compare(const struct base_live_row *a, const struct base_live_row *b)
     return c ? c : base_slice_compare(a->ckey, b->ckey);
 }
 
-/* `live` differs: into the pass's sum, by which two passes know that they found the same. */
-static int count(struct comparing *c, const struct base_table *table,
-                 const struct base_live_row *live, bool statics)
+/* Computes the checksum of the values of a row, or of the static row if `ckey` is empty. */
+static int sum_row(struct comparing *c, const struct base_table *table, struct base_slice ckey,
+                   struct base_slice row, uint64_t *sum)
 {
-    uint64_t sum = 0;
-    int rc = cli_row_sum(table, live, statics, &c->values, &sum, c->err);
+    struct base_live_row live = {.pkey = c->pkey, .ckey = ckey};
+    *(ckey.len ? &live.row : &live.static_row) = row;
+    *sum = 0;
+    return cli_row_sum(table, &live, !ckey.len, &c->values, sum, c->err);
+}
+
+/* The row differs: into the pass's sum, by which two passes know that they found the same. */
+static int count(struct comparing *c, const struct base_table *table, struct base_slice ckey,
+                 struct base_slice row)
+{
+    uint64_t sum;
+    int rc = sum_row(c, table, ckey, row, &sum);
     c->w->copy->sum += sum;
     c->w->different++;
     return rc;
+}
+
+/* Counts a row that the check found different, by the kind of the difference. */
+static int count_mismatch(struct comparing *c, struct base_slice ckey, struct base_slice row,
+                          struct base_slice there)
+{
+    struct cli_table_copy *copy = c->w->copy;
+    uint64_t source, target;
+    int rc = sum_row(c, copy->source, ckey, row, &source);
+    if (rc == BASE_OK)
+        rc = sum_row(c, copy->target, ckey, there, &target);
+    if (rc == BASE_OK && row.len && there.len && source == target)
+        copy->other_times++;
+    else
+        copy->other_values++;
+    c->w->different++;
+    return rc;
+}
+
+static struct cli_row_over describe_target(const struct comparing *c, struct base_slice ckey,
+                                           struct base_slice there)
+{
+    const struct cli_table_copy *copy = c->w->copy;
+    return (struct cli_row_over){.row = there,
+                                 .floor =
+                                     cli_written_floor(copy->written, copy->target, c->pkey, ckey),
+                                 .deletes = copy->deletes,
+                                 .now_s = node_wall_us() / 1000000};
+}
+
+/* Replaces the mutation at offset `at` by one with raised timestamps if an earlier pass has written
+ * this row already: then something newer at the target shadows the source's cells. */
+static int raise_if_repeated(struct comparing *c, struct base_slice ckey, struct base_slice row,
+                             struct cli_row_over *over, size_t at, bool *put)
+{
+    struct cli_copy_worker *w = c->w;
+    struct cli_table_copy *copy = w->copy;
+    int rc = copy->attempts ? cli_written_add_attempt(copy->attempts, copy->target, c->pkey, ckey,
+                                                      &over->raises, c->err)
+                            : BASE_OK;
+    copy->first_attempts += !over->raises;
+    if (rc != BASE_OK || !over->raises)
+        return rc;
+    w->mutations.len = at;
+    return cli_row_copy_put(&w->row, c->pkey, ckey, row, over, &w->mutations, put, c->err);
 }
 
 /* The row of the target at `ckey` as that of the source, or (ckey empty) its static one. */
@@ -55,25 +110,22 @@ static int put(struct comparing *c, struct base_slice ckey, struct base_slice ro
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
-    struct cli_row_over over = {.row = there,
-                                .floor =
-                                    cli_written_floor(copy->written, copy->target, c->pkey, ckey),
-                                .raises = copy->raises};
+    struct cli_row_over over = describe_target(c, ckey, there);
+    const size_t at = w->mutations.len;
     bool put;
     int rc = cli_row_copy_put(&w->row, c->pkey, ckey, row, &over, &w->mutations, &put, c->err);
+    if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
+        w->mutations.len = at;
+        return put || over.kept || over.retimed ? count_mismatch(c, ckey, row, there) : BASE_OK;
+    }
+    if (rc == BASE_OK && put)
+        rc = raise_if_repeated(c, ckey, row, &over, at, &put);
     copy->kept += rc == BASE_OK && over.kept;
+    w->row.caveats[CLI_CAVEAT_RETIMED] += over.retimed && copy->deletes;
     if (rc != BASE_OK || !put)
         return rc;
     copy->changed++;
-    const bool from_source = row.len != 0;
-    const struct base_live_row live = {.pkey = c->pkey,
-                                       .ckey = ckey,
-                                       .row = ckey.len ? (from_source ? row : there)
-                                                       : (struct base_slice){0},
-                                       .static_row = ckey.len      ? (struct base_slice){0}
-                                                     : from_source ? row
-                                                                   : there};
-    rc = count(c, from_source ? copy->source : copy->target, &live, !ckey.len);
+    rc = row.len ? count(c, copy->source, ckey, row) : count(c, copy->target, ckey, there);
     if (rc == BASE_OK)
         rc =
             cli_written_note(copy->written, copy->target, c->pkey, ckey, w->row.written_us, c->err);
@@ -137,20 +189,23 @@ static int delete_row(struct comparing *c, const struct base_live_row *live)
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
-    struct cli_row_over over = {
-        .row = live->row,
-        .floor = cli_written_floor(copy->written, copy->target, c->pkey, live->ckey)};
+    struct cli_row_over over = describe_target(c, live->ckey, live->row);
     const bool is_ours = over.floor >= copy->began_us; /* then its deletion has a time of its own */
     bool put;
     int rc = is_ours ? end_run(c) : BASE_OK;
     const size_t at = w->mutations.len;
     if (rc == BASE_OK)
         rc = cli_row_copy_delete(&w->row, c->pkey, live->ckey, &over, &w->mutations, &put, c->err);
+    if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
+        w->mutations.len = at;
+        return put || over.kept ? count_mismatch(c, live->ckey, (struct base_slice){0}, live->row)
+                                : BASE_OK;
+    }
     copy->kept += rc == BASE_OK && over.kept;
     if (rc != BASE_OK || !put)
         return rc;
     copy->deleted++;
-    rc = count(c, copy->target, live, false);
+    rc = count(c, copy->target, live->ckey, live->row);
     if (rc != BASE_OK || is_ours)
         return rc == BASE_OK ? cli_copy_added(w, c->err) : rc;
     if (!c->is_alone)

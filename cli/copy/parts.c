@@ -71,7 +71,7 @@ static int add(struct cli_copy_worker *w, struct base_slice pkey, struct base_sl
 {
     bool put;
     int rc = cli_row_copy_put(&w->row, pkey, ckey, row, NULL, &w->mutations, &put, err);
-    return rc == BASE_OK ? cli_copy_added(w, err) : rc;
+    return rc == BASE_OK && put ? cli_copy_added(w, err) : rc;
 }
 
 static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *err)
@@ -108,40 +108,6 @@ static int copy_differences(struct cli_copy_worker *w, unsigned part, struct bas
     return rc == BASE_OK ? flush(w, err) : rc;
 }
 
-/* Comparing. */
-
-static int sum_part(struct cli_copy_worker *w, struct node_session *session,
-                    struct node_read **read, const struct base_table *table, unsigned part,
-                    uint64_t *rows, uint64_t *sum, struct base_err *err)
-{
-    struct base_read cmd = command(table, part);
-    struct base_live_row live = {0};
-    uint64_t last = 0; /* the token of the partition that we are in, and its key's length */
-    cmd.times = false;
-    *rows = *sum = 0;
-    int rc = node_read_open(session, table, &cmd, w->copy->consistency, read, err);
-    while (rc == BASE_OK && (rc = node_read_next(*read, &live, err)) == BASE_OK && live.pkey.len) {
-        uint64_t now = base_get_be64(live.pkey.data) ^ live.pkey.len;
-        rc = cli_row_sum(table, &live, now != last, &w->scratch, sum, err);
-        last = now;
-        ++*rows;
-    }
-    node_read_close(*read);
-    return rc;
-}
-
-static int check_part(struct cli_copy_worker *w, unsigned part, struct base_err *err)
-{
-    struct cli_table_copy *copy = w->copy;
-    uint64_t rows, sum, other_rows, other_sum;
-    int rc = sum_part(w, w->from, &w->read_from, copy->source, part, &rows, &sum, err);
-    if (rc == BASE_OK)
-        rc = sum_part(w, w->to, &w->read_to, copy->target, part, &other_rows, &other_sum, err);
-    copy->rows += rows;
-    copy->different += rc == BASE_OK && (rows != other_rows || sum != other_sum);
-    return rc;
-}
-
 /* The threads. */
 
 static int open_worker(struct cli_copy_worker *w, struct base_err *err)
@@ -161,6 +127,8 @@ static int open_worker(struct cli_copy_worker *w, struct base_err *err)
 
 static void close_worker(struct cli_copy_worker *w)
 {
+    for (int i = 0; i < CLI_CAVEAT_COUNT; i++)
+        w->copy->caveats[i] += w->row.caveats[i];
     node_read_free(w->read_from);
     node_read_free(w->read_to);
     node_session_free(w->from);
@@ -204,10 +172,6 @@ static void *work(void *ctx)
 {
     struct crew *crew = ctx;
     struct cli_copy_worker w = {.copy = crew->copy};
-    int (*const do_part[])(struct cli_copy_worker *, unsigned,
-                           struct base_err *) = {[CLI_COPY_ROWS] = copy_part,
-                                                 [CLI_COPY_DIFFERENCES] = copy_differences,
-                                                 [CLI_COPY_CHECK] = check_part};
     struct base_err err = {0};
     unsigned part = 0;
     base_buf_init(&w.mutations, SIZE_MAX / 2);
@@ -216,7 +180,8 @@ static void *work(void *ctx)
     if (rc != BASE_OK)
         finish_part(crew, part, rc, &err);
     while (rc == BASE_OK && (part = take_part(crew)) < CLI_COPY_PARTS) {
-        rc = do_part[w.copy->work](&w, part, &err);
+        rc = w.copy->work == CLI_COPY_ROWS ? copy_part(&w, part, &err)
+                                           : copy_differences(&w, part, &err);
         finish_part(crew, part, rc, &err);
     }
     close_worker(&w);
@@ -253,6 +218,8 @@ int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err)
     pthread_t threads[CLI_COPY_JOBS_MAX];
     unsigned count = 0;
     copy->rows = copy->parts = copy->different = 0;
+    for (int i = 0; i < CLI_CAVEAT_COUNT; i++)
+        copy->caveats[i] = 0;
     crew.working = copy->jobs;
     while (count < copy->jobs && pthread_create(&threads[count], NULL, work, &crew) == 0)
         count++;

@@ -1,10 +1,10 @@
 /* Rows of one table as those of another: the same columns by name, with other ids.
  *
- * Write times and TTLs stay as they are. What comes without a time (node/foreign/README.md) gets
- * the newest of its row or, if none is known, the copy's; and if all else of the row expires, so
- * does that. A collection is set whole, over its own deletion, so that copying it again changes
- * nothing. Over a row that is there already (cli_row_over) only what differs is written; why with
- * these times, README.md says. */
+ * Every cell keeps its write time and TTL (column.c). A source behind cassandra:// does not report
+ * the row marker (node/foreign/README.md), so its copy gets the newest write time of the row, or
+ * the copy's if none is known, and expires with the last cell if all of them expire. Over a row
+ * that is there already (cli_row_over) only what differs is written; README.md explains the
+ * timestamps. */
 #include <stdlib.h>
 
 #include "base/checksum.h"
@@ -14,6 +14,15 @@
 #include "base/type/type.h"
 #include "cli/copy/copy_private.h"
 #include "node/client.h"
+
+/* A summary of the cells of a row. */
+struct row_times {
+    int64_t oldest, newest; /* known write times; INT64_MAX and BASE_TS_UNKNOWN if there is none */
+    bool has_cells;
+    bool has_untimed; /* some element has no write time */
+    bool has_permanent;
+    struct base_cell last_to_expire; /* zero if no cell expires */
+};
 
 int cli_row_copy_init(struct cli_row_copy *copy, const struct base_table *from,
                       const struct base_table *to, int64_t now_us, struct base_err *err)
@@ -27,19 +36,21 @@ int cli_row_copy_init(struct cli_row_copy *copy, const struct base_table *from,
                                   .spans = calloc(from->next_column_id, sizeof *copy->spans),
                                   .there = calloc(to->next_column_id, sizeof *copy->there)};
     base_buf_init(&copy->row, SIZE_MAX / 2);
-    base_buf_init(&copy->values[0], SIZE_MAX / 2);
-    base_buf_init(&copy->values[1], SIZE_MAX / 2);
+    base_buf_init(&copy->scratch, SIZE_MAX / 2);
+    node_random(copy->list_node, sizeof copy->list_node);
     if (!copy->pairs || !copy->spans || !copy->there)
         return base_err_no_memory(err, "copy");
     for (size_t i = 0; i < to->column_count; i++) {
         const struct base_column *column = &to->columns[to->columns_by_id[i]];
         if (column->kind != BASE_COLUMN_STATIC && column->kind != BASE_COLUMN_REGULAR)
             continue;
+        const bool is_multicell = base_type_is_multicell(column->type);
         copy->pairs[copy->pair_count++] =
             (struct cli_row_pair){.type = column->type,
                                   .from = base_table_column(from, column->name)->id,
                                   .to = column->id,
-                                  .is_multicell = base_type_is_multicell(column->type)};
+                                  .is_multicell = is_multicell,
+                                  .is_list = is_multicell && column->type->kind == BASE_TYPE_LIST};
     }
     return BASE_OK;
 }
@@ -50,20 +61,24 @@ void cli_row_copy_fini(struct cli_row_copy *copy)
     free(copy->spans);
     free(copy->there);
     base_buf_fini(&copy->row);
-    base_buf_fini(&copy->values[0]);
-    base_buf_fini(&copy->values[1]);
+    base_buf_fini(&copy->scratch);
 }
 
-/* Where each column's cells are, and their times. False: damaged. */
-static bool look(const struct base_row *row, struct cli_row_span *spans, uint32_t span_count,
-                 struct cli_row_times *times)
+/* Decodes a row, which may be empty, and finds each column's cells and their times. Returns false
+ * if the row is corrupt. */
+static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli_row_span *spans,
+                     uint32_t span_count, struct row_times *times)
 {
+    *row = (struct base_row){.deletion = BASE_DELETION_NONE, .row_ts = BASE_TS_UNKNOWN};
+    *times = (struct row_times){.oldest = INT64_MAX, .newest = BASE_TS_UNKNOWN};
+    memset(spans, 0, span_count * sizeof *spans);
+    if (!encoded.len)
+        return true;
+    if (!base_row_decode(encoded, row))
+        return false;
     struct base_cells it = base_cells_begin(row), before = it;
     struct base_cell cell;
     int more;
-    *times =
-        (struct cli_row_times){.oldest = INT64_MAX, .newest = BASE_TS_UNKNOWN, .expires = true};
-    memset(spans, 0, span_count * sizeof *spans);
     for (; (more = base_cells_next(&it, &cell)) > 0; before = it) {
         if (cell.column >= span_count)
             return false;
@@ -74,233 +89,145 @@ static bool look(const struct base_row *row, struct cli_row_span *spans, uint32_
         }
         span->oldest = cell.ts < span->oldest ? cell.ts : span->oldest;
         span->newest = cell.ts > span->newest ? cell.ts : span->newest;
+        times->has_cells = true;
+        if (!(cell.flags & BASE_CELL_EXPIRING))
+            times->has_permanent = true;
+        else if (cell.local_s > times->last_to_expire.local_s)
+            times->last_to_expire = cell;
+        times->has_untimed |= cell.ts == BASE_TS_UNKNOWN && cell.path.len;
         if (cell.ts == BASE_TS_UNKNOWN)
             continue;
         times->oldest = cell.ts < times->oldest ? cell.ts : times->oldest;
         times->newest = cell.ts > times->newest ? cell.ts : times->newest;
-        times->expires = times->expires && cell.flags & BASE_CELL_EXPIRING;
-        if (cell.flags & BASE_CELL_EXPIRING && cell.local_s > times->expires_s) {
-            times->ttl = cell.ttl;
-            times->expires_s = cell.local_s;
-        }
     }
-    times->expires = times->expires && times->ttl;
     return more == 0;
 }
 
-/* Differences. */
+/* Row markers. */
 
-/* A column's value in both rows. */
-static int both_values(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                       struct base_slice row, struct base_slice there, struct base_slice values[2],
-                       bool *same, struct base_err *err)
+static bool has_marker(const struct cli_row_copy *copy, const struct base_row *row)
 {
-    bool null[2];
-    base_buf_reset(&copy->values[0]);
-    base_buf_reset(&copy->values[1]);
-    int rc =
-        base_row_column(row, pair->from, pair->type, &copy->values[0], &values[0], &null[0], err);
-    if (rc == BASE_OK)
-        rc = base_row_column(there, pair->to, pair->type, &copy->values[1], &values[1], &null[1],
-                             err);
-    *same = rc == BASE_OK && null[0] == null[1] && base_slice_equal(values[0], values[1]);
-    return rc;
+    return row->flags & BASE_ROW_LIVENESS && !copy->has_counters;
 }
 
-static int counter_lack(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                        struct base_slice row, struct base_slice there, int64_t *lack,
-                        struct base_err *err)
+/* Returns the row marker as a cell without a value. If its timestamp is unknown, its expiry is
+ * inferred from the row's cells. */
+static struct base_cell get_marker(const struct base_row *row, const struct row_times *times)
 {
-    struct base_slice values[2];
-    uint64_t totals[2] = {0};
-    bool same;
-    int rc = both_values(copy, pair, row, there, values, &same, err);
-    for (int i = 0; rc == BASE_OK && i < 2; i++)
-        if (values[i].len == 8)
-            totals[i] = base_get_be64(values[i].data);
-    *lack = (int64_t)(totals[0] - totals[1]);
-    return rc;
+    struct base_cell marker = {.ts = row->row_ts};
+    if (row->row_ts == BASE_TS_UNKNOWN && !times->has_permanent) {
+        marker.ttl = times->last_to_expire.ttl;
+        marker.local_s = times->last_to_expire.local_s;
+    } else if (row->flags & BASE_ROW_LIVENESS_TTL) {
+        marker.ttl = row->ttl;
+        marker.local_s = row->expires_s;
+    }
+    marker.flags = marker.ttl ? BASE_CELL_EXPIRING : 0;
+    return marker;
 }
 
-/* Whether the column is to be written over: not if it is the same and no older there, nor if it was
- * written there since. */
-static int differs(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                   struct base_slice row, struct cli_row_over *over, bool *out,
-                   struct base_err *err)
+/* A row at the source and the same row at the target. Either may be empty. */
+struct both_rows {
+    struct base_row source, target;
+    struct row_times source_times, target_times;
+};
+
+/* Begins the row with its marker, or with the deletion of the target's. *differs: the row must be
+ * written even if no cell differs. A marker that cannot be compared accompanies any cell. */
+static int put_marker(struct cli_row_copy *copy, const struct both_rows *rows,
+                      struct cli_row_over *over, struct base_row_builder *out, bool *differs)
 {
-    const struct cli_row_span *here = &copy->spans[pair->from], *there = &copy->there[pair->to];
-    const bool told = there->newest != BASE_TS_UNKNOWN;
-    struct base_slice values[2];
-    int64_t lack;
-    bool same;
-    int rc;
-    *out = here->count != 0;
-    if (there->count && pair->type->kind == BASE_TYPE_COUNTER) {
-        rc = counter_lack(copy, pair, row, over->row, &lack, err);
-        *out = lack != 0;
+    const struct base_cell source = get_marker(&rows->source, &rows->source_times);
+    const struct base_cell target = get_marker(&rows->target, &rows->target_times);
+    const bool at_target = has_marker(copy, &rows->target);
+    const int64_t ts = cli_row_write_time(copy, over, source.ts);
+    int rc = base_row_begin(out, &copy->row, ts);
+    *differs = false;
+    if (rc == BASE_OK && has_marker(copy, &rows->source)) {
+        *differs = !over || cli_cell_needs_write(&source, at_target ? &target : NULL, over);
+        if (!*differs && source.ts != BASE_TS_UNKNOWN && target.ts != BASE_TS_UNKNOWN)
+            return BASE_OK;
+        copy->written_us = ts;
+        return base_row_put_liveness(out, source.ttl, source.local_s);
+    }
+    if (rc != BASE_OK || !at_target || target.ts == BASE_TS_UNKNOWN ||
+        !cli_cell_needs_delete(&target, over))
         return rc;
-    }
-    if (!there->count || (here->count && told && here->newest > there->newest))
-        return BASE_OK;
-    rc = both_values(copy, pair, row, over->row, values, &same, err);
-    if (rc == BASE_OK && same && !pair->is_multicell) {
-        struct base_cells a = here->at, b = there->at;
-        struct base_cell mine, other;
-        same = base_cells_next(&a, &mine) > 0 && base_cells_next(&b, &other) > 0 &&
-               !((mine.flags ^ other.flags) & BASE_CELL_EXPIRING);
-    }
-    const bool stays = !same && told && there->newest > over->floor;
-    over->kept |= stays;
-    *out = !same && !stays;
+    /* Only a row deletion removes a marker, and it must not shadow the cells that stay. */
+    *differs = target.ts < rows->source_times.oldest;
+    over->retimed |= !*differs;
+    const struct base_deletion deletion = {target.ts, copy->now_us / 1000000};
+    return *differs ? base_row_put_deletion(out, deletion) : BASE_OK;
+}
+
+static void count_caveats(struct cli_row_copy *copy, const struct both_rows *rows)
+{
+    const struct row_times *times = &rows->source_times;
+    copy->caveats[CLI_CAVEAT_SOURCE_ELEMENTS] += times->has_untimed;
+    copy->caveats[CLI_CAVEAT_TARGET_ELEMENTS] += rows->target_times.has_untimed;
+    if (!has_marker(copy, &rows->source) || times->has_permanent)
+        return;
+    if (rows->source.row_ts == BASE_TS_UNKNOWN)
+        copy->caveats[times->has_cells ? CLI_CAVEAT_ALL_EXPIRE : CLI_CAVEAT_KEY_ONLY]++;
+    else if (has_marker(copy, &rows->target) && rows->target.row_ts == BASE_TS_UNKNOWN)
+        copy->caveats[CLI_CAVEAT_TARGET_MARKER]++;
+}
+
+/* Counters. */
+
+static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32_t column,
+                        const struct base_type *type, uint64_t *total)
+{
+    struct base_slice value;
+    bool is_null;
+    base_buf_reset(&copy->scratch);
+    int rc = base_row_column(row, column, type, &copy->scratch, &value, &is_null, NULL);
+    *total = rc == BASE_OK && value.len == 8 ? base_get_be64(value.data) : 0;
     return rc;
 }
 
-static bool marker_differs(const struct base_row *row, const struct cli_row_over *over)
+/* A counter cannot be set, so the target's gets the difference. */
+static int put_counter(struct cli_row_copy *copy, const struct cli_row_pair *pair,
+                       struct base_slice row, const struct cli_row_over *over,
+                       struct base_row_builder *out)
 {
-    struct base_row there;
-    if (!(row->flags & BASE_ROW_LIVENESS) || !over->row.len || !base_row_decode(over->row, &there))
-        return (row->flags & BASE_ROW_LIVENESS) != 0;
-    return !(there.flags & BASE_ROW_LIVENESS) ||
-           (there.row_ts != BASE_TS_UNKNOWN && row->row_ts > there.row_ts);
+    const bool is_new = copy->spans[pair->from].count && !copy->there[pair->to].count;
+    uint64_t source, target;
+    uint8_t host[16];
+    int rc = read_counter(copy, row, pair->from, pair->type, &source);
+    if (rc == BASE_OK)
+        rc = read_counter(copy, over->row, pair->to, pair->type, &target);
+    if (rc != BASE_OK || (source == target && !is_new))
+        return rc;
+    node_random(host, sizeof host);
+    base_buf_reset(&copy->scratch);
+    rc = base_counter_put(host, 1, (int64_t)(source - target), &copy->scratch);
+    const struct base_cell cell = {.column = pair->to,
+                                   .ts = over->floor, /* it has none */
+                                   .flags = BASE_CELL_COUNTER,
+                                   .value = base_buf_view(&copy->scratch)};
+    return rc == BASE_OK ? base_row_put_cell(out, &cell) : rc;
 }
 
 /* Mutations. */
 
-static int64_t raised(const struct cli_row_over *over, int64_t ts)
-{
-    return over && over->raises && ts <= over->floor ? over->floor + 1 : ts;
-}
-
-static int put(struct cli_row_copy *copy, struct base_row_builder *out,
-               const struct base_cell *cell)
-{
-    copy->written_us = cell->ts > copy->written_us ? cell->ts : copy->written_us;
-    return base_row_put_cell(out, cell);
-}
-
-static int put_null(struct cli_row_copy *copy, const struct cli_row_pair *pair, int64_t ts,
-                    struct base_row_builder *out)
-{
-    const struct base_cell cell = {.column = pair->to,
-                                   .ts = ts,
-                                   .local_s = copy->now_us / 1000000,
-                                   .flags = pair->is_multicell ? BASE_CELL_COMPLEX_DELETION
-                                                               : BASE_CELL_DEAD};
-    return put(copy, out, &cell);
-}
-
-static int put_column(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                      const struct cli_row_times *times, const struct cli_row_over *over,
-                      struct base_row_builder *out)
-{
-    struct cli_row_span span = copy->spans[pair->from];
-    /* A collection over another one goes with one time, after all that the other may have. */
-    const bool replaces =
-        over && pair->is_multicell && (over->raises || copy->there[pair->to].count);
-    int64_t whole = 0;
-    struct base_cell cell;
-    int rc = BASE_OK;
-    if (!span.count)
-        return over && copy->there[pair->to].count ? put_null(copy, pair, over->floor, out) : rc;
-    if (replaces)
-        whole = span.newest > over->floor ? span.newest : over->floor + 1;
-    if (pair->is_multicell) {
-        const int64_t oldest = span.oldest == BASE_TS_UNKNOWN ? times->newest : span.oldest;
-        rc = put_null(copy, pair, (replaces ? whole : oldest) - 1, out);
-    }
-    for (uint32_t i = 0; rc == BASE_OK && i < span.count; i++) {
-        if (base_cells_next(&span.at, &cell) <= 0)
-            return BASE_E_CORRUPT;
-        cell.column = pair->to;
-        if (cell.ts == BASE_TS_UNKNOWN) {
-            cell.ts = times->newest;
-            if (times->expires) {
-                cell.flags |= BASE_CELL_EXPIRING;
-                cell.ttl = times->ttl;
-                cell.local_s = times->expires_s;
-            }
-        }
-        cell.ts = replaces ? whole : raised(over, cell.ts);
-        rc = put(copy, out, &cell);
-    }
-    return rc;
-}
-
-/* A counter gets what it lacks: nobody can set it. */
-static int put_counter(struct cli_row_copy *copy, const struct cli_row_pair *pair,
-                       struct base_slice row, const struct cli_row_over *over,
-                       struct base_row_builder *out, struct base_err *err)
-{
-    uint8_t host[16];
-    int64_t lack;
-    int rc = counter_lack(copy, pair, row, over->row, &lack, err);
-    node_random(host, sizeof host);
-    base_buf_reset(&copy->values[0]);
-    if (rc == BASE_OK)
-        rc = base_counter_put(host, 1, lack, &copy->values[0]);
-    const struct base_cell cell = {.column = pair->to,
-                                   .ts = over->floor, /* it has none */
-                                   .flags = BASE_CELL_COUNTER,
-                                   .value = base_buf_view(&copy->values[0])};
-    return rc == BASE_OK ? put(copy, out, &cell) : rc;
-}
-
-/* Which columns are to be written, and whether any is. */
-static int choose(struct cli_row_copy *copy, struct base_slice row, struct cli_row_over *over,
-                  bool *any, struct base_err *err)
-{
-    struct base_row there;
-    struct cli_row_times times;
-    int rc = BASE_OK;
-    memset(copy->there, 0, copy->there_count * sizeof *copy->there);
-    if (over && over->row.len &&
-        (!base_row_decode(over->row, &there) ||
-         !look(&there, copy->there, copy->there_count, &times)))
-        return base_err_set(err, BASE_E_CORRUPT, "a damaged row");
-    for (size_t i = 0; rc == BASE_OK && i < copy->pair_count; i++) {
-        struct cli_row_pair *pair = &copy->pairs[i];
-        pair->is_wanted = copy->spans[pair->from].count != 0;
-        if (over)
-            rc = differs(copy, pair, row, over, &pair->is_wanted, err);
-        *any |= pair->is_wanted;
-    }
-    return rc;
-}
-
-/* What is not told is as old as the rest of the row. */
-static void complete(const struct cli_row_copy *copy, const struct cli_row_over *over,
-                     struct base_row *row, struct cli_row_times *times)
-{
-    if (times->newest == BASE_TS_UNKNOWN)
-        times->newest = over ? over->floor : copy->now_us;
-    if (row->row_ts != BASE_TS_UNKNOWN)
-        return;
-    row->row_ts = times->newest;
-    row->ttl = times->expires ? times->ttl : 0;
-    row->expires_s = times->expires_s;
-}
-
-static int put_row(struct cli_row_copy *copy, struct base_slice encoded, const struct base_row *row,
-                   const struct cli_row_times *times, const struct cli_row_over *over,
-                   struct base_err *err)
+/* Builds copy->row. *differs: it has something to write. */
+static int put_row(struct cli_row_copy *copy, struct base_slice encoded,
+                   const struct both_rows *rows, struct cli_row_over *over, bool *differs)
 {
     struct base_row_builder out;
-    const int64_t row_ts = raised(over, row->row_ts);
-    const bool marks = row->flags & BASE_ROW_LIVENESS && !copy->has_counters;
     base_buf_reset(&copy->row);
-    copy->written_us = marks ? row_ts : BASE_TS_NONE;
-    int rc = base_row_begin(&out, &copy->row, row_ts);
-    if (rc == BASE_OK && marks)
-        rc = base_row_put_liveness(&out, row->ttl, row->expires_s);
-    if (rc == BASE_OK && row->originals.len)
-        rc = base_row_put_originals(&out, row->originals);
+    copy->written_us = BASE_TS_NONE;
+    int rc = put_marker(copy, rows, over, &out, differs);
+    if (rc == BASE_OK)
+        rc = base_row_put_originals(&out, rows->source.originals);
+    const size_t head_len = copy->row.len;
     for (size_t i = 0; rc == BASE_OK && i < copy->pair_count; i++) {
         const struct cli_row_pair *pair = &copy->pairs[i];
-        if (pair->is_wanted)
-            rc = pair->type->kind == BASE_TYPE_COUNTER
-                     ? put_counter(copy, pair, encoded, over, &out, err)
-                     : put_column(copy, pair, times, over, &out);
+        rc = pair->type->kind == BASE_TYPE_COUNTER ? put_counter(copy, pair, encoded, over, &out)
+                                                   : cli_column_copy(copy, pair, over, &out);
     }
+    *differs |= copy->row.len > head_len;
     if (rc == BASE_OK)
         base_row_end(&out);
     return rc;
@@ -319,21 +246,30 @@ int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct b
                      struct base_slice encoded, struct cli_row_over *over, struct base_buf *out,
                      bool *put, struct base_err *err)
 {
-    struct base_row row = {.deletion = BASE_DELETION_NONE, .row_ts = BASE_TS_UNKNOWN};
-    struct cli_row_times times;
+    struct both_rows rows;
     *put = false;
-    if ((encoded.len && !base_row_decode(encoded, &row)) ||
-        !look(&row, copy->spans, copy->span_count, &times))
+    if (!scan_row(encoded, &rows.source, copy->spans, copy->span_count, &rows.source_times) ||
+        !scan_row(over ? over->row : (struct base_slice){0}, &rows.target, copy->there,
+                  copy->there_count, &rows.target_times))
         return base_err_set(err, BASE_E_CORRUPT, "a damaged row");
-    int rc = choose(copy, encoded, over, put, err);
-    *put |= !over || (!copy->has_counters && marker_differs(&row, over));
-    if (rc != BASE_OK || !*put)
-        return rc;
-    complete(copy, over, &row, &times);
-    rc = put_row(copy, encoded, &row, &times, over, err);
-    if (rc == BASE_OK)
+    copy->default_us = rows.source_times.newest;
+    if (copy->default_us == BASE_TS_UNKNOWN)
+        copy->default_us = over ? over->floor : copy->now_us;
+    count_caveats(copy, &rows);
+    int rc = put_row(copy, encoded, &rows, over, put);
+    if (rc == BASE_OK && *put)
         rc = put_mutation(copy, pkey, ckey, out);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "a row: %s", base_err_words(rc));
+}
+
+/* Returns true if the target's row is about to expire. Its original may have expired already. */
+static bool expires_soon(const struct cli_row_copy *copy, const struct base_row *row,
+                         const struct row_times *times, const struct cli_row_over *over)
+{
+    const int64_t soon_s = over->now_s + CLI_COPY_EXPIRY_SLACK_S;
+    const struct base_cell marker = get_marker(row, times);
+    return !times->has_permanent && times->last_to_expire.local_s <= soon_s &&
+           (!has_marker(copy, row) || (marker.ttl && marker.local_s <= soon_s));
 }
 
 int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struct base_slice ckey,
@@ -342,9 +278,12 @@ int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struc
 {
     struct base_row row;
     struct base_row_builder builder;
-    struct cli_row_times times;
-    if (!base_row_decode(over->row, &row) || !look(&row, copy->there, copy->there_count, &times))
+    struct row_times times;
+    *put = false;
+    if (!scan_row(over->row, &row, copy->there, copy->there_count, &times))
         return base_err_set(err, BASE_E_CORRUPT, "a damaged row");
+    if (expires_soon(copy, &row, &times, over))
+        return BASE_OK;
     if (row.flags & BASE_ROW_LIVENESS && row.row_ts != BASE_TS_UNKNOWN) {
         times.oldest = row.row_ts < times.oldest ? row.row_ts : times.oldest;
         times.newest = row.row_ts > times.newest ? row.row_ts : times.newest;

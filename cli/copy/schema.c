@@ -2,6 +2,7 @@
 #include "base/type/type.h"
 #include "cli/copy/copy_private.h"
 #include "cql/cql.h"
+#include "cql/ddl/describe.h"
 #include "node/client.h"
 
 #define LOOK_AGAIN_US 1100000 /* a guest looks once a second (node/foreign/schema.c) */
@@ -125,7 +126,7 @@ static int make_keyspace(const struct cli_side *to, const struct base_keyspace *
         const struct base_table *table = keyspace->tables[i];
         if (cli_copy_wants_table(names, table) &&
             !base_schema_table(there, table->keyspace, table->name))
-            rc = run(to, cql_describe_table(table, text), text, err);
+            rc = run(to, cql_describe_table_as_declared(table, text), text, err);
         if (rc == BASE_E_INVALID && base_table_has_counters(table))
             rc = BASE_OK; /* some member lacks them: who copies the table sees it */
     }
@@ -191,4 +192,31 @@ int cli_copy_target(const struct base_schema *schema, const struct base_table *t
                 : base_err_set(err, BASE_E_EXISTS,
                                "%.*s.%.*s has other columns there: drop it, or ALTER it first",
                                BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+}
+
+static struct base_slice get_declared_name(const struct base_table *table, size_t position)
+{
+    return table->columns[table->columns_by_id[position]].name;
+}
+
+static void print_declared_order(const struct base_table *table)
+{
+    for (size_t i = 0; i < table->column_count; i++)
+        fprintf(stderr, "%s%.*s", i ? ", " : "", BASE_SLICE_ARG(get_declared_name(table, i)));
+}
+
+void cli_copy_check_column_order(const struct cli_side *to, const struct base_table *source,
+                                 const struct base_table *target)
+{
+    bool same = true;
+    for (size_t i = 0; i < source->column_count && same; i++)
+        same = base_slice_equal(get_declared_name(source, i), get_declared_name(target, i));
+    if (same)
+        return;
+    fprintf(stderr, "warning: %.*s.%.*s: the column order in %s is (",
+            BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name);
+    print_declared_order(target);
+    fputs(") instead of (", stderr);
+    print_declared_order(source);
+    fputs("); name the columns in every SQL INSERT and SELECT\n", stderr);
 }

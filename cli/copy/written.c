@@ -95,15 +95,14 @@ int64_t cli_written_floor(struct cli_written *w, const struct base_table *table,
     return floor;
 }
 
-int cli_written_note(struct cli_written *w, const struct base_table *table, struct base_slice pkey,
-                     struct base_slice ckey, int64_t ts, struct base_err *err)
+/* Inserts the key or raises its time to `ts`. *found: the key was there before. */
+static int insert(struct cli_written *w, uint64_t key, int64_t ts, bool *found,
+                  struct base_err *err)
 {
-    const uint64_t key = key_of(table, pkey, ckey);
     int rc = BASE_OK;
-    if (ts < w->began_us)
-        return rc;
     pthread_mutex_lock(&w->mutex);
     struct written_row *row = find(w->rows, w->size, key);
+    *found = row->key != 0;
     if (!row->key && w->count >= w->size / 2) {
         rc = grow(w, err);
         row = find(w->rows, w->size, key);
@@ -114,4 +113,18 @@ int cli_written_note(struct cli_written *w, const struct base_table *table, stru
     }
     pthread_mutex_unlock(&w->mutex);
     return rc;
+}
+
+int cli_written_note(struct cli_written *w, const struct base_table *table, struct base_slice pkey,
+                     struct base_slice ckey, int64_t ts, struct base_err *err)
+{
+    bool found;
+    return ts < w->began_us ? BASE_OK : insert(w, key_of(table, pkey, ckey), ts, &found, err);
+}
+
+int cli_written_add_attempt(struct cli_written *attempts, const struct base_table *table,
+                            struct base_slice pkey, struct base_slice ckey, bool *repeated,
+                            struct base_err *err)
+{
+    return insert(attempts, key_of(table, pkey, ckey), 0, repeated, err);
 }

@@ -1,5 +1,6 @@
 /* Schema to CQL: statements that make the same thing again. Parsing what is written here gives the
  * same schema (a test says so), so names and strings are quoted wherever they must be. */
+#include "cql/ddl/describe.h"
 #include "base/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
@@ -198,6 +199,17 @@ static void put_columns(struct writer *w, const struct base_table *t, bool inter
     put_primary_key(w, t);
 }
 
+static void put_columns_as_declared(struct writer *w, const struct base_table *t)
+{
+    put_text(w, "\n    ");
+    for (size_t i = 0; i < t->column_count; i++) {
+        const struct base_column *column = &t->columns[t->columns_by_id[i]];
+        put_column(w, column->name, column->type, column->kind == BASE_COLUMN_STATIC);
+        put_text(w, ",\n    ");
+    }
+    put_primary_key(w, t);
+}
+
 static void put_alter_add(struct writer *w, const struct base_table *t, struct base_slice name,
                           const struct base_type *type, bool is_static)
 {
@@ -302,8 +314,8 @@ static void put_clustering_order(struct writer *w, const struct base_table *t)
     put_text(w, ")");
 }
 
-int cqli_describe_table(const struct base_table *table, bool is_virtual, bool internals,
-                        struct base_buf *out)
+static int describe_table(const struct base_table *table, bool is_virtual, bool internals,
+                          bool as_declared, struct base_buf *out)
 {
     size_t start = out->len;
     struct writer w = {.out = out};
@@ -317,7 +329,10 @@ int cqli_describe_table(const struct base_table *table, bool is_virtual, bool in
     put_text(&w, is_virtual ? "VIRTUAL TABLE " : "CREATE TABLE ");
     put_qualified(&w, table->keyspace, table->name);
     put_text(&w, " (");
-    put_columns(&w, table, internals);
+    if (as_declared)
+        put_columns_as_declared(&w, table);
+    else
+        put_columns(&w, table, internals);
     put_text(&w, "\n)");
     if (internals)
         put_id(&w, table);
@@ -337,6 +352,17 @@ int cqli_describe_table(const struct base_table *table, bool is_virtual, bool in
     if (internals)
         put_drops(&w, table);
     return end_text(&w, start);
+}
+
+int cqli_describe_table(const struct base_table *table, bool is_virtual, bool internals,
+                        struct base_buf *out)
+{
+    return describe_table(table, is_virtual, internals, false, out);
+}
+
+int cql_describe_table_as_declared(const struct base_table *table, struct base_buf *out)
+{
+    return describe_table(table, false, false, true, out);
 }
 
 int cql_describe_table(const struct base_table *table, struct base_buf *out)

@@ -3,6 +3,7 @@
 Each try ends within its time, with rows or with an error that has words in it; a crash ends this program. The last part is a real
 node behind a proxy that changes its answers: SEED and TRIES say which and how many."""
 import atexit
+import contextlib
 import os
 import random
 import select
@@ -132,6 +133,7 @@ while 'serving CQL' not in open(log.name).read():
 db = connect(',127.0.0.1:'.join(map(str, [*silent, full.getsockname()[1], PORT])), 'timeout=60000')
 db.execute("""SELECT ringlet_cql('CREATE KEYSPACE k WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}')""")
 db.execute("SELECT ringlet_cql('CREATE TABLE k.t (a int, b int, c set<text>, d decimal, e frozen<map<int, text>>, s text static, PRIMARY KEY (a, b))')")
+db.execute("SELECT ringlet_cql('CREATE TABLE k.lists (a int PRIMARY KEY, l list<int>)')")
 db.execute("SELECT ringlet_import('k')")
 db.execute("""INSERT INTO k.t(a, b, c, d, e, s) VALUES (1, 1, '["x", "y"]', '1.50', '{"1": "a"}', 's'), (1, 2, NULL, '7', NULL, 's'), (2, 1, '["z"]', NULL, NULL, NULL)""")
 db.close()
@@ -184,9 +186,9 @@ class Proxy(Server):
 class Refusing(Server):
     """The node, but what is executed first gets these errors instead of answers (protocol 4)."""
 
-    def __init__(self, errors):
+    def __init__(self, errors, is_cassandra_4=False):
         super().__init__(None)
-        self.errors = errors
+        self.errors, self.is_cassandra_4 = errors, is_cassandra_4
 
     def serve(self, near):
         def message(one):
@@ -198,12 +200,15 @@ class Refusing(Server):
                 data += got
             return data
 
-        with near, socket.create_connection(('127.0.0.1', PORT)) as far:
+        with contextlib.suppress(ConnectionError), near, socket.create_connection(('127.0.0.1', PORT)) as far:
             while request := message(near):
                 far.sendall(request)
                 answer = message(far)
                 if request[4] == 10 and self.errors:
                     answer = frame(4, int.from_bytes(request[2:4], 'big'), 0, self.errors.pop(0))
+                if request[4] == 9 and self.is_cassandra_4 and b'WRITETIME(c)' in request:
+                    text = b'Cannot use selection function writeTime on non-frozen collection c'
+                    answer = frame(4, int.from_bytes(request[2:4], 'big'), 0, bytes.fromhex('00002200') + len(text).to_bytes(2, 'big') + text)
                 near.sendall(answer)
 
 
@@ -219,6 +224,8 @@ for sql, errors, is_fine in (
         (READ, [error(0x2500, b'\0\1x')], True),  # it has forgotten the statement
         (WRITE, [error(0x1100, bytes.fromhex('0006 00000000 00000001 0009') + b'BATCH_LOG')], True),
         (WRITE, [error(0x1100, bytes.fromhex('0006 00000000 00000001 0006') + b'SIMPLE')], False),
+        # A retry would duplicate the elements of the list.
+        ("INSERT INTO k.lists VALUES (1, '[1]')", [error(0x1100, bytes.fromhex('0006 00000000 00000001 0009') + b'BATCH_LOG')], False),
         (READ, [error(0x1001, b'')], False)):  # overloaded, and there is no other node
     refusing = Refusing([])
     db = connect(refusing.port, 'protocol=4&timeout=60000')
@@ -233,6 +240,13 @@ for sql, errors, is_fine in (
     db.execute(sql).fetchall()
     db.close()
     refusing.stop()
+
+# A server that does not report the times of collection elements is still copied, with a warning.
+refusing = Refusing([], is_cassandra_4=True)
+copy = subprocess.run([f'{build}/ringlet', 'copy', f'cassandra://127.0.0.1:{refusing.port}?protocol=4&timeout=60000', f'{tmp}/copied', 'k.t'],
+                      capture_output=True, text=True, env={**os.environ, 'XDG_STATE_HOME': tmp})
+assert copy.returncode == 0 and 'in 2 rows collection elements and UDT fields were copied without a TTL' in copy.stderr, copy
+refusing.stop()
 
 went = dict(answers=0, errors=0)
 for seed in range(SEED, SEED + TRIES):

@@ -1,0 +1,281 @@
+/* Copies one column of a row, cell by cell.
+ *
+ * A cell is a single value, a collection element or a UDT field. Each keeps its own write time and
+ * expiry. If the target has the row already (struct cli_row_over), only the cells that differ are
+ * written, and elements that the source lacks get tombstones of their own: deleting the whole
+ * collection would also shadow the older elements that must stay. README.md explains the
+ * timestamps. */
+#include "base/row/cell_path.h"
+#include "base/row/multicell.h"
+#include "base/type/type.h"
+#include "cli/copy/copy_private.h"
+#include "node/client.h"
+
+#define TICKS_PER_US 10 /* of base_list_place */
+
+/* Iterates over the cells of a span. The row has been validated when the span was made. */
+struct cursor {
+    struct base_cells cells;
+    uint32_t left;
+    bool valid;
+    struct base_cell cell;
+};
+
+struct column_copy {
+    struct cli_row_copy *copy;
+    const struct cli_row_pair *pair;
+    const struct cli_row_span *source, *target;
+    struct cli_row_over *over; /* NULL if the target was not read */
+    struct base_row_builder *out;
+};
+
+static void advance(struct cursor *c)
+{
+    c->valid = c->left > 0 && base_cells_next(&c->cells, &c->cell) > 0;
+    c->left -= c->valid;
+}
+
+static struct cursor open_cursor(const struct cli_row_span *span)
+{
+    struct cursor c = {.cells = span->at, .left = span->count};
+    advance(&c);
+    return c;
+}
+
+/* Comparing cells. */
+
+static bool have_times(const struct base_cell *a, const struct base_cell *b)
+{
+    return a->ts != BASE_TS_UNKNOWN && b->ts != BASE_TS_UNKNOWN;
+}
+
+static bool expire_together(const struct base_cell *a, const struct base_cell *b)
+{
+    if (!(a->flags & b->flags & BASE_CELL_EXPIRING))
+        return !((a->flags | b->flags) & BASE_CELL_EXPIRING);
+    return a->local_s - b->local_s <= CLI_COPY_EXPIRY_SLACK_S &&
+           b->local_s - a->local_s <= CLI_COPY_EXPIRY_SLACK_S;
+}
+
+/* Returns true if the target's cell has the source's value and expiry, and is not older. */
+static bool is_copy_of(const struct base_cell *target, const struct base_cell *source)
+{
+    return base_slice_equal(source->value, target->value) &&
+           base_slice_equal(source->path_original, target->path_original) &&
+           (!have_times(source, target) ||
+            (target->ts >= source->ts && expire_together(source, target)));
+}
+
+static void note_write_time(const struct base_cell *source, const struct base_cell *target,
+                            struct cli_row_over *over)
+{
+    over->retimed |= have_times(source, target) && source->ts != target->ts;
+}
+
+static bool expires_by(const struct base_cell *cell, int64_t time_s)
+{
+    return cell->flags & BASE_CELL_EXPIRING && cell->local_s <= time_s;
+}
+
+bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell *target,
+                          struct cli_row_over *over)
+{
+    if (!target) /* It may have expired between the two reads. */
+        return !expires_by(source, over->now_s + 1);
+    if (is_copy_of(target, source)) {
+        note_write_time(source, target, over);
+        return false;
+    }
+    const bool stays = target->ts > over->floor && target->ts >= source->ts;
+    over->kept |= stays;
+    return !stays;
+}
+
+bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_over *over)
+{
+    if (!over->deletes || expires_by(target, over->now_s + CLI_COPY_EXPIRY_SLACK_S))
+        return false;
+    over->kept |= target->ts > over->floor;
+    return target->ts <= over->floor;
+}
+
+/* Writing cells. */
+
+int64_t cli_row_write_time(const struct cli_row_copy *copy, const struct cli_row_over *over,
+                           int64_t ts)
+{
+    ts = ts == BASE_TS_UNKNOWN ? copy->default_us : ts;
+    return over && over->raises && ts <= over->floor ? over->floor + 1 : ts;
+}
+
+static int put_cell(const struct column_copy *c, struct base_cell cell)
+{
+    cell.column = c->pair->to;
+    c->copy->written_us = cell.ts > c->copy->written_us ? cell.ts : c->copy->written_us;
+    return base_row_put_cell(c->out, &cell);
+}
+
+/* Appends a cell of the source. A list element gets a new path after all earlier ones, because CQL
+ * neither reports nor accepts the paths of a list. */
+static int put_value(const struct column_copy *c, struct base_cell cell)
+{
+    struct cli_row_copy *copy = c->copy;
+    cell.ts = cli_row_write_time(copy, c->over, cell.ts);
+    if (c->pair->is_list) {
+        const struct base_uuid place = base_list_place(++copy->list_ticks, copy->list_node);
+        base_buf_reset(&copy->scratch);
+        int rc = base_path_put(c->pair->type, base_slice(place.b, sizeof place.b), &copy->scratch,
+                               NULL, NULL);
+        if (rc != BASE_OK)
+            return rc;
+        cell.path = base_buf_view(&copy->scratch);
+        cell.path_original = (struct base_slice){0};
+    }
+    return put_cell(c, cell);
+}
+
+/* Appends a tombstone for one element, or for the whole column if `element` is NULL. */
+static int put_tombstone(const struct column_copy *c, const struct base_cell *element, int64_t ts)
+{
+    struct base_cell cell = {
+        .ts = ts, .local_s = c->copy->now_us / 1000000, .flags = BASE_CELL_DEAD};
+    if (element) {
+        cell.path = element->path;
+        cell.path_original = element->path_original;
+    } else if (c->pair->is_multicell) {
+        cell.flags = BASE_CELL_COMPLEX_DELETION;
+    }
+    return put_cell(c, cell);
+}
+
+/* Copying a column. */
+
+/* Writes every cell of the source, and deletes the elements that are older than all of them. */
+static int replace_column(const struct column_copy *c)
+{
+    bool needed = !c->over;
+    int rc = BASE_OK;
+    for (struct cursor s = open_cursor(c->source); s.valid && !needed; advance(&s))
+        needed = cli_cell_needs_write(&s.cell, NULL, c->over);
+    if (!needed)
+        return BASE_OK;
+    if (c->pair->is_multicell)
+        rc = put_tombstone(c, NULL, cli_row_write_time(c->copy, c->over, c->source->oldest) - 1);
+    for (struct cursor s = open_cursor(c->source); rc == BASE_OK && s.valid; advance(&s))
+        rc = put_value(c, s.cell);
+    return rc;
+}
+
+static int delete_column(const struct column_copy *c)
+{
+    bool needed = false;
+    for (struct cursor t = open_cursor(c->target); t.valid; advance(&t))
+        needed |= cli_cell_needs_delete(&t.cell, c->over);
+    return needed ? put_tombstone(c, NULL, c->over->floor) : BASE_OK;
+}
+
+/* Merges the cells of both sides by path. A single value is a cell with an empty path. */
+static int merge_by_path(const struct column_copy *c)
+{
+    struct cursor s = open_cursor(c->source), t = open_cursor(c->target);
+    int rc = BASE_OK;
+    while (rc == BASE_OK && (s.valid || t.valid)) {
+        const int order =
+            s.valid && t.valid ? base_slice_compare(s.cell.path, t.cell.path) : t.valid - s.valid;
+        if (order <= 0 && cli_cell_needs_write(&s.cell, order == 0 ? &t.cell : NULL, c->over))
+            rc = put_value(c, s.cell);
+        else if (order > 0 && cli_cell_needs_delete(&t.cell, c->over))
+            rc = put_tombstone(c, &t.cell, c->over->floor);
+        if (order <= 0)
+            advance(&s);
+        if (order >= 0)
+            advance(&t);
+    }
+    return rc;
+}
+
+/* Advances both cursors over the list elements that the target can keep. Returns true if `t` stops
+ * at an element that must be deleted, and false at the end of the target's list. */
+static bool find_surplus_element(struct cursor *s, struct cursor *t, struct cli_row_over *over)
+{
+    for (;;) {
+        if (s->valid && t->valid && is_copy_of(&t->cell, &s->cell)) {
+            note_write_time(&s->cell, &t->cell, over);
+            advance(s);
+            advance(t);
+        } else if (t->valid && expires_by(&t->cell, over->now_s + CLI_COPY_EXPIRY_SLACK_S)) {
+            advance(t);
+        } else if (s->valid && !cli_cell_needs_write(&s->cell, NULL, over)) {
+            advance(s);
+        } else {
+            return t->valid;
+        }
+    }
+}
+
+/* Returns true if the target's list must stay as it is, although it may differ. */
+static bool list_stays(const struct column_copy *c)
+{
+    struct cursor s = open_cursor(c->source), t = open_cursor(c->target);
+    int64_t newest = BASE_TS_UNKNOWN; /* of the surplus elements */
+    for (; find_surplus_element(&s, &t, c->over); advance(&t))
+        newest = t.cell.ts > newest ? t.cell.ts : newest;
+    if (!c->over->deletes)
+        return !s.valid || newest > cli_row_write_time(c->copy, c->over, c->source->newest);
+    const bool stays = newest > c->over->floor && newest > c->source->newest;
+    c->over->kept |= stays;
+    return stays;
+}
+
+/* Makes the next new list element sort after `element` of the target. */
+static int skip_past_element(const struct column_copy *c, const struct base_cell *element)
+{
+    struct cli_row_copy *copy = c->copy;
+    struct base_slice bytes;
+    struct base_uuid place;
+    base_buf_reset(&copy->scratch);
+    int rc = base_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL);
+    if (rc != BASE_OK || bytes.len != sizeof place.b)
+        return rc == BASE_OK ? BASE_E_CORRUPT : rc;
+    memcpy(place.b, bytes.data, sizeof place.b);
+    const int64_t ticks = base_list_place_ticks(place);
+    copy->list_ticks = ticks > copy->list_ticks ? ticks : copy->list_ticks;
+    return BASE_OK;
+}
+
+/* Keeps the longest prefix of the source's list that occurs in the target's, deletes the target's
+ * other elements, and appends the rest of the source's. */
+static int merge_list(const struct column_copy *c)
+{
+    struct cursor s = open_cursor(c->source), t = open_cursor(c->target), last = t;
+    const int64_t floor = c->over->floor;
+    if (list_stays(c))
+        return BASE_OK;
+    while (last.left)
+        advance(&last);
+    int rc = BASE_OK;
+    for (; rc == BASE_OK && find_surplus_element(&s, &t, c->over); advance(&t))
+        rc = put_tombstone(c, &t.cell, t.cell.ts > floor ? t.cell.ts : floor);
+    if (rc == BASE_OK && s.valid)
+        rc = skip_past_element(c, &last.cell);
+    for (; rc == BASE_OK && s.valid; advance(&s))
+        rc = put_value(c, s.cell);
+    return rc;
+}
+
+int cli_column_copy(struct cli_row_copy *copy, const struct cli_row_pair *pair,
+                    struct cli_row_over *over, struct base_row_builder *out)
+{
+    const struct column_copy c = {copy, pair, &copy->spans[pair->from], &copy->there[pair->to],
+                                  over, out};
+    if (!c.source->count)
+        return c.target->count ? delete_column(&c) : BASE_OK;
+    if (pair->is_list) {
+        const int64_t now_ticks = node_wall_us() * TICKS_PER_US;
+        copy->list_ticks = now_ticks > copy->list_ticks ? now_ticks : copy->list_ticks;
+    }
+    if (!c.target->count ||
+        (c.target->newest != BASE_TS_UNKNOWN && c.target->newest < c.source->oldest))
+        return replace_column(&c);
+    return pair->is_list ? merge_list(&c) : merge_by_path(&c);
+}
