@@ -6,7 +6,6 @@ libvtab_la_SOURCES = \
 	vtab/ahead.c \
 	vtab/ahead.h \
 	vtab/cells.c \
-	vtab/collation.c \
 	vtab/cursor.c \
 	vtab/define.c \
 	vtab/eponymous.c \
@@ -16,6 +15,7 @@ libvtab_la_SOURCES = \
 	vtab/functions.c \
 	vtab/host.c \
 	vtab/import.c \
+	vtab/key_search.c \
 	vtab/plan.c \
 	vtab/plan.h \
 	vtab/query.c \
@@ -23,12 +23,18 @@ libvtab_la_SOURCES = \
 	vtab/request.c \
 	vtab/row.c \
 	vtab/scan.c \
+	vtab/sqlite/collation.c \
+	vtab/sqlite/collation.h \
+	vtab/sqlite/statement.c \
+	vtab/sqlite/statement.h \
+	vtab/sqlite/token.c \
+	vtab/sqlite/token.h \
 	vtab/table.c \
 	vtab/txn.c \
 	vtab/update.c \
 	vtab/value.c \
 	vtab/vtab_private.h
-EXTRA_DIST += vtab/README.md
+EXTRA_DIST += vtab/README.md vtab/sqlite/README.md
 
 pkglib_LTLIBRARIES = ringlet.la
 ringlet_la_SOURCES =

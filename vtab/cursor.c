@@ -1,12 +1,13 @@
-/* A scan: partition after partition (or row after row, or the whole table), filtered, skipped,
- * limited.
+/* A scan: partition after partition (or row after row, or the whole table), filtered.
  *
  * 1. A cursor holds the binding and the read it began with: COMMIT, ROLLBACK and schema changes
  *    leave it alone.
  * 2. xFilter may run many times on one cursor (joins): every buffer is used again.
  * 3. Refusals come from here, not from the planner, and name the way out.
  * 4. In a cluster the reads of the next parts (IN over partitions) are under way while the first
- *    one's rows are taken; and of a join's next keys (ahead.h). */
+ *    one's rows are taken; and of a join's next keys (ahead.h).
+ * 5. LIMIT only sizes the first read. If SQLite asks for more rows, the cursor repeats the read
+ *    without a limit and skips the rows that it has already returned. */
 #include "vtab/vtab_private.h"
 
 #include <stdio.h>
@@ -14,8 +15,8 @@
 
 #include "base/consistency.h"
 #include "base/schema/schema.h"
+#include "base/type/key.h"
 #include "vtab/ahead.h"
-#include "vtab/plan.h"
 
 #define AHEAD_MAX 16
 
@@ -43,9 +44,9 @@ struct cursor {
     struct vtabi_row row;
     int consistency;
     sqlite3_value *consistency_value; /* what the query said, for xColumn */
-    sqlite3_value **echo;             /* by key column, when SQLite tests terms again */
-    uint64_t skip, left;
-    int64_t now_s; /* 0: not asked yet */
+    uint64_t expected_rows;           /* that SQLite will probably still fetch; UINT64_MAX: all */
+    struct base_buf resume_key;       /* not empty: skip the rows up to and including this one */
+    int64_t now_s;                    /* 0: not asked yet */
     bool eof;
     uint64_t filter_calls; /* since it was opened */
     unsigned ordinal;      /* in a rehearsal */
@@ -70,6 +71,7 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
             return SQLITE_NOMEM;
         memset(c, 0, sizeof *c);
         vtabi_request_init(&c->request);
+        base_buf_init(&c->resume_key, VTABI_BUF_MAX);
     }
     c->eof = true;
     table->newest_cursor = c;
@@ -77,32 +79,36 @@ int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     return SQLITE_OK;
 }
 
-static void echo_free(struct cursor *c)
+static void close_reads(struct cursor *c)
 {
-    size_t keys =
-        c->echo ? c->binding->table->partition_key_count + c->binding->table->clustering_count : 0;
-    for (size_t i = 0; i < keys; i++)
-        sqlite3_value_free(c->echo[i]);
-    sqlite3_free(c->echo);
-    c->echo = NULL;
+    for (; c->open_count; c->open_count--)
+        node_read_close(c->reads[(c->open_at + c->open_count - 1) % AHEAD_MAX].read);
+    c->open_at = 0;
+    c->answered = false;
 }
 
 /* Back to before xFilter; buffers keep their memory. */
 static void cursor_reset(struct cursor *c)
 {
-    for (; c->open_count; c->open_count--)
-        node_read_close(c->reads[(c->open_at + c->open_count - 1) % AHEAD_MAX].read);
-    c->open_at = 0;
+    close_reads(c);
     vtabi_filters_free(c->filters, c->plan.filter_count);
     c->filters = NULL;
     sqlite3_free(c->equal);
     c->equal = NULL;
     sqlite3_value_free(c->consistency_value);
     c->consistency_value = NULL;
-    echo_free(c);
+    base_buf_reset(&c->resume_key);
     c->eof = true;
     c->now_s = 0;
-    c->answered = false;
+}
+
+/* Frees what the cursor has read ahead for one statement and one schema snapshot. */
+static void drop_caches(struct cursor *c)
+{
+    vtabi_ahead_free(c->ahead);
+    c->ahead = NULL;
+    vtabi_key_search_free(c->request.search);
+    c->request.search = NULL;
 }
 
 /* Give the read back to the link, for the next cursor. */
@@ -111,8 +117,7 @@ static void cursor_detach(struct cursor *c)
     if (!c->link)
         return;
     BASE_ASSERT(c->link->cursor_count > 0);
-    vtabi_ahead_free(c->ahead);
-    c->ahead = NULL;
+    drop_caches(c);
     c->link->cursor_count--;
     for (unsigned i = 0; i < AHEAD_MAX; i++) {
         if (c->link->spare_read)
@@ -128,8 +133,7 @@ static void cursor_unbind(struct cursor *c)
 {
     if (!c->binding)
         return;
-    vtabi_ahead_free(c->ahead); /* its reads are of that schema */
-    c->ahead = NULL;
+    drop_caches(c);
     vtabi_row_fini(&c->row);
     sqlite3_free(c->columns);
     c->columns = NULL;
@@ -143,6 +147,7 @@ void vtabi_cursor_free(struct cursor *c)
         return;
     cursor_unbind(c);
     vtabi_request_fini(&c->request);
+    base_buf_fini(&c->resume_key);
     sqlite3_free(c);
 }
 
@@ -234,46 +239,12 @@ static int read_consistency(struct cursor *c, sqlite3_value *value, struct base_
     return c->consistency_value ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
-static uint64_t row_count(sqlite3_value *value, uint64_t when_negative)
+/* Returns LIMIT plus OFFSET from the plan's last arguments, or UINT64_MAX if there is no limit. */
+static uint64_t read_limit(const struct vtabi_plan *plan, sqlite3_value **argv)
 {
-    sqlite3_int64 n = sqlite3_value_int64(value);
-    return n < 0 ? when_negative : (uint64_t)n;
-}
-
-bool vtabi_is_natural(const struct base_type *type)
-{
-    const char *sql = vtabi_sql_type(type);
-    return strcmp(sql, "TEXT") != 0 || base_type_is_textual(type);
-}
-
-/* SQLite ignores `omit` for terms past the 16th and tests them on what xColumn gives. For equality
- * xColumn gives the operand itself; a range on a type whose text has many forms cannot be mended:
- * it is refused. */
-static int keep_echo(struct cursor *c, sqlite3_value **argv, struct base_err *err)
-{
-    const struct base_table *schema = c->binding->table;
-    size_t keys = schema->partition_key_count + schema->clustering_count;
-    size_t fixed = schema->partition_key_count + c->plan.prefix_count;
-    if (c->plan.kind != VTABI_PLAN_PARTITION)
-        return BASE_OK;
-    if ((c->plan.lower || c->plan.upper) && !vtabi_is_natural(schema->columns[fixed].type))
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s: a range on %.*s must be among the first 16 terms of WHERE",
-                            table_of(c)->name, BASE_SLICE_ARG(schema->columns[fixed].name));
-    c->echo = sqlite3_malloc64(keys * sizeof c->echo[0]);
-    if (!c->echo)
-        return base_err_no_memory(err, NULL);
-    memset(c->echo, 0, keys * sizeof c->echo[0]);
-    for (size_t i = 0; i < fixed; i++) {
-        sqlite3_value *first;
-        int sqlite = c->plan.in ? sqlite3_vtab_in_first(argv[i], &first) : SQLITE_ERROR;
-        if (sqlite == SQLITE_OK || sqlite == SQLITE_DONE)
-            continue; /* lists are taken among the first 16 only */
-        c->echo[i] = sqlite3_value_dup(argv[i]);
-        if (!c->echo[i])
-            return base_err_no_memory(err, NULL);
-    }
-    return BASE_OK;
+    const sqlite3_int64 limit = plan->limit ? sqlite3_value_int64(argv[0]) : 0;
+    const sqlite3_int64 offset = plan->offset ? sqlite3_value_int64(argv[1]) : 0;
+    return limit > 0 ? (uint64_t)limit + (uint64_t)(offset > 0 ? offset : 0) : UINT64_MAX;
 }
 
 /* Equalities on indexed columns go to the node as well: it leaves out rows for which they do not
@@ -291,14 +262,9 @@ static int put_equalities(struct cursor *c, struct base_err *err)
         const struct vtabi_filter *filter = &c->filters[i];
         const struct base_column *column =
             c->binding->columns[filter->column - table_of(c)->column_first];
-        bool indexed = false;
-        for (size_t k = 0;
-             column && filter->op == '=' && !filter->always && !filter->never &&
-             !vtabi_is_zero(column->type, filter->operands[0]) && k < table->index_count;
-             k++)
-            indexed |= table->indexes[k].column == column->id &&
-                       table->indexes[k].target == BASE_INDEX_VALUE;
-        if (indexed)
+        if (column && filter->op == '=' && !filter->always && !filter->never &&
+            !vtabi_is_zero(column->type, filter->operands[0]) &&
+            vtabi_has_value_index(table, column))
             c->equal[n++] = (struct base_filter){
                 .column = column->id, .op = BASE_FILTER_EQ, .operand = filter->operands[0]};
     }
@@ -307,31 +273,45 @@ static int put_equalities(struct cursor *c, struct base_err *err)
     return BASE_OK;
 }
 
-static int cursor_arguments(struct cursor *c, const char *idx_str, sqlite3_value **argv,
+/* Converts the filters, whose operands start at argv[first]. */
+static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **argv, size_t first,
+                        struct base_err *err)
+{
+    const struct vtabi_table *table = table_of(c);
+    const uint64_t literals = first < 64 ? c->request.notes.literals >> first : 0;
+    int rc = vtabi_filters_parse(table, c->binding, idx_str, argv + first, c->plan.filter_count,
+                                 literals, &c->filters, err);
+    for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
+        const struct base_column *column =
+            c->binding->columns[c->filters[i].column - table->column_first];
+        if (column)
+            rc =
+                vtabi_request_check_collation(&c->request, column, argv[first + i], first + i, err);
+    }
+    return rc == BASE_OK ? put_equalities(c, err) : rc;
+}
+
+static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
                             struct base_err *err)
 {
     struct vtabi_table *table = table_of(c);
+    const int limit_at = argc - c->plan.limit - c->plan.offset;
+    const bool was_checked = c->request.notes.has_no_collated_in;
     int at = 0;
-    int rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
-    if (rc == BASE_OK && c->plan.echo)
-        rc = keep_echo(c, argv, err);
+    c->expected_rows = read_limit(&c->plan, argv + limit_at);
+    int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
+    c->request.consistency = c->consistency;
+    if (rc == BASE_OK)
+        rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
     if (rc == BASE_OK && c->plan.allow) {
         bool allowed = sqlite3_value_int(argv[at++]) != 0;
         if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
             rc = refuse(c, NULL, err);
     }
     if (rc == BASE_OK && c->plan.filter_count)
-        rc = vtabi_filters_parse(table, c->binding, idx_str, argv + at, c->plan.filter_count,
-                                 &c->filters, err);
-    if (rc == BASE_OK)
-        rc = put_equalities(c, err);
-    at += (int)c->plan.filter_count;
-    if (rc == BASE_OK && c->plan.consistency)
-        rc = read_consistency(c, argv[at++], err);
-    if (rc == BASE_OK && c->plan.limit)
-        c->left = row_count(argv[at++], UINT64_MAX);
-    if (rc == BASE_OK && c->plan.offset)
-        c->skip = row_count(argv[at++], 0);
+        rc = read_filters(c, idx_str, argv, (size_t)at, err);
+    if (c->request.notes.has_no_collated_in != was_checked)
+        vtabi_plan_set_notes(idx_str, &c->request.notes);
     return rc;
 }
 
@@ -365,8 +345,7 @@ static bool next_command(struct cursor *c, struct part_read *part)
 
 static void limit_rows(struct cursor *c)
 {
-    bool sum_fits = c->left <= UINT64_MAX - c->skip;
-    c->cmd.row_limit = c->plan.filter_count || !sum_fits ? UINT64_MAX : c->left + c->skip;
+    c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
     if (c->plan.kind == VTABI_PLAN_KEY)
         c->cmd.row_limit = 1;
 }
@@ -374,7 +353,7 @@ static void limit_rows(struct cursor *c)
 /* Open the reads of the next parts, as many as may be under way at once. */
 static int read_open(struct cursor *c, struct base_err *err)
 {
-    unsigned ahead = c->left == UINT64_MAX ? node_reads_ahead(c->link->session) : 1;
+    unsigned ahead = c->expected_rows == UINT64_MAX ? node_reads_ahead(c->link->session) : 1;
     if (BASE_UNLIKELY(c->binding->table->options.transactional))
         vtabi_txn_reads(c->link);
     limit_rows(c);
@@ -428,40 +407,63 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
     }
 }
 
-/* Go to the next row that the query wants, or to the end. */
+/* SQLite wants more rows than its LIMIT suggested. If the current read is limited, arranges for it
+ * to be repeated without a limit, continuing after the current row. */
+static int remove_limit(struct cursor *c, struct base_err *err)
+{
+    c->expected_rows = UINT64_MAX;
+    if (c->cmd.row_limit == UINT64_MAX || c->plan.kind == VTABI_PLAN_KEY)
+        return BASE_OK;
+    int rc = vtabi_row_key(&c->row, &c->resume_key, err);
+    c->next_part -= c->open_count;
+    close_reads(c);
+    return rc;
+}
+
+/* Sets *is_new if the current row comes after resume_key in the direction of the read. */
+static int check_resumed(struct cursor *c, bool *is_new, struct base_err *err)
+{
+    const struct base_slice last = base_buf_view(&c->resume_key), pkey = c->row.live.pkey;
+    int order = base_slice_compare(pkey, base_slice(last.data, base_pkey_len(last)));
+    int rc = BASE_OK;
+    if (order == 0) {
+        base_buf_reset(&c->row.scratch);
+        rc = vtabi_row_key(&c->row, &c->row.scratch, err);
+        order = base_slice_compare(base_buf_view(&c->row.scratch), last);
+        order = c->plan.reversed ? -order : order;
+    }
+    *is_new = order > 0;
+    if (*is_new)
+        base_buf_reset(&c->resume_key);
+    return rc;
+}
+
+/* Moves to the next row that passes the filters, or to the end. */
 static int advance(struct cursor *c, struct base_err *err)
 {
-    while (c->left) {
-        bool match = true;
-        int rc = next_row(c, &c->row.live, err);
-        if (rc != BASE_OK)
+    int rc = BASE_UNLIKELY(c->expected_rows == 0) ? remove_limit(c, err) : BASE_OK;
+    for (bool match = false; rc == BASE_OK && !match;) {
+        rc = next_row(c, &c->row.live, err);
+        if (rc != BASE_OK || c->row.live.pkey.len == 0) {
+            c->eof = true;
             return rc;
-        if (c->row.live.pkey.len == 0)
-            break;
-        if (c->plan.filter_count) {
+        }
+        match = true;
+        if (c->plan.filter_count)
             rc = vtabi_filters_match(table_of(c), c->filters, c->plan.filter_count, &c->row, &match,
                                      err);
-            if (rc != BASE_OK)
-                return rc;
-            if (!match)
-                continue;
-        }
-        if (c->skip) {
-            c->skip--;
-            continue;
-        }
-        c->left -= c->left != UINT64_MAX;
-        return BASE_OK;
+        else if (BASE_UNLIKELY(c->resume_key.len))
+            rc = check_resumed(c, &match, err);
     }
-    c->eof = true;
-    return BASE_OK;
+    c->expected_rows -= c->expected_rows != UINT64_MAX;
+    return rc;
 }
 
 /* Of rows that come from elsewhere, only what the statement looks at. What tells a row's times
  * looks at all of it. */
-static void choose_columns(struct cursor *c, const char *idx_str)
+static void choose_columns(struct cursor *c)
 {
-    uint64_t used = vtabi_plan_columns(idx_str);
+    uint64_t used = c->request.notes.columns_used;
     if (c->plan.times || used == UINT64_MAX || vtabi_counters_len(c->binding) ||
         node_reads_ahead(c->link->session) == 1)
         return; /* counters are in `k`, too */
@@ -477,7 +479,8 @@ static void choose_columns(struct cursor *c, const char *idx_str)
 static int ask_ahead(struct cursor *c, int idx_num, const char *idx_str, struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
-    if (c->filter_calls < VTABI_AHEAD_FIRST || c->plan.kind != VTABI_PLAN_PARTITION ||
+    if (!table->host->prefetches_joins || c->filter_calls < VTABI_AHEAD_FIRST ||
+        c->plan.kind != VTABI_PLAN_PARTITION || c->binding->table->options.transactional ||
         c->cmd.filter_count || !node_keys_ahead(c->link->session, c->binding->table))
         return BASE_OK;
     limit_rows(c);
@@ -502,7 +505,6 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     struct vtabi_table *table = table_of(c);
     struct vtabi_rehearsal *rehearsal = table->host->rehearsal;
     struct base_err err;
-    (void)argc;
     base_err_clear(&err);
     cursor_reset(c);
     c->filter_calls++;
@@ -512,8 +514,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc == BASE_OK && c->plan.kind == VTABI_PLAN_REFUSED)
         rc = refuse(c, idx_str && strchr(idx_str, ':') ? strchr(idx_str, ':') + 2 : NULL, &err);
     c->consistency = table->host->consistency;
-    c->left = UINT64_MAX;
-    c->skip = 0;
+    c->request.notes = vtabi_plan_get_notes(idx_str);
     c->next_part = 0;
     c->cmd = BASE_READ_INIT;
     if (rc == BASE_OK) {
@@ -522,9 +523,9 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.reversed = c->plan.reversed;
         c->cmd.times = c->plan.times;
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION;
-        choose_columns(c, idx_str);
+        choose_columns(c);
         c->cmd.slices = base_slices_all;
-        rc = cursor_arguments(c, idx_str, argv, &err);
+        rc = cursor_arguments(c, idx_str, argc, argv, &err);
     }
     if (rc == BASE_OK && rehearsal) {
         bool heard = vtabi_rehearsal_hears(rehearsal, table, idx_num, idx_str, c->filter_calls == 1,
@@ -634,16 +635,6 @@ static int hidden_column(struct cursor *c, sqlite3_context *context, int column,
     }
 }
 
-/* The operand that SQLite will test again, or NULL. */
-static sqlite3_value *echo_of(const struct cursor *c, const struct base_column *column)
-{
-    if (!column || column->kind == BASE_COLUMN_STATIC || column->kind == BASE_COLUMN_REGULAR)
-        return NULL;
-    size_t base =
-        column->kind == BASE_COLUMN_CLUSTERING ? c->binding->table->partition_key_count : 0;
-    return c->echo[base + column->position];
-}
-
 static int column_slow(struct cursor *c, sqlite3_context *context, int column)
 {
     const struct vtabi_table *table = table_of(c);
@@ -653,13 +644,7 @@ static int column_slow(struct cursor *c, sqlite3_context *context, int column)
     err.text[0] = 0;
     if (index >= 0 && index < table->column_count) {
         struct base_sql_value value;
-        const struct base_column *described = c->binding->columns[index];
-        sqlite3_value *echo = c->echo ? echo_of(c, described) : NULL;
-        if (echo) {
-            sqlite3_result_value(context, echo);
-            return SQLITE_OK;
-        }
-        rc = vtabi_row_sql(&c->row, described, &value, &err);
+        rc = vtabi_row_sql(&c->row, c->binding->columns[index], &value, &err);
         if (rc == BASE_OK)
             vtabi_value_result(context, &value);
     } else {
@@ -675,7 +660,7 @@ int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
     int index = column - table->column_first;
     if (table->joined && sqlite3_vtab_nochange(context))
         return SQLITE_OK; /* UPDATE will not write it */
-    if (BASE_LIKELY(index >= 0 && index < table->column_count && !c->echo &&
+    if (BASE_LIKELY(index >= 0 && index < table->column_count &&
                     vtabi_row_quick(&c->row, c->binding->columns[index], context)))
         return SQLITE_OK;
     return column_slow(c, context, column);

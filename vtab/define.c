@@ -4,84 +4,27 @@
  * joined again and split by CQL's rules: options (name = 'value'), one attached table
  * (lab.readings), or column definitions. */
 #include "base/schema/schema.h"
+#include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/token.h"
 #include "vtab/vtab_private.h"
 
 #include <ctype.h>
 #include <stdio.h>
 
-/* A small scanner over definitions. */
-
-static bool is_word(uint8_t c)
-{
-    return isalnum(c) || c == '_' || c >= 0x80;
-}
-
-/* Past blanks and comments. */
-static const uint8_t *skip_blank(const uint8_t *p, const uint8_t *end)
-{
-    while (p < end) {
-        if (isspace(*p)) {
-            p++;
-        } else if (end - p >= 2 && p[0] == '-' && p[1] == '-') {
-            while (p < end && *p != '\n')
-                p++;
-        } else if (end - p >= 2 && p[0] == '/' && p[1] == '*') {
-            for (p += 2; p < end && !(p[-1] == '*' && *p == '/' && p[-2] != '/'); p++)
-                ;
-            p += p < end;
-        } else {
-            break;
-        }
-    }
-    return p;
-}
-
-/* Past one token: a quoted text, a word, or one character. */
-static const uint8_t *skip_token(const uint8_t *p, const uint8_t *end)
-{
-    if (*p == '\'' || *p == '"') {
-        uint8_t quote = *p++;
-        while (p < end && (*p != quote || (p + 1 < end && p[1] == quote)))
-            p += *p == quote ? 2 : 1;
-        return p < end ? p + 1 : end;
-    }
-    if (!is_word(*p))
-        return p + 1;
-    while (p < end && is_word(*p))
-        p++;
-    return p;
-}
-
-static struct base_slice next_token(struct base_slice *text)
-{
-    const uint8_t *end = text->data + text->len;
-    const uint8_t *from = text->len ? skip_blank(text->data, end) : end;
-    const uint8_t *to = from < end ? skip_token(from, end) : end;
-    *text = base_slice(to, (size_t)(end - to));
-    return base_slice(from, (size_t)(to - from));
-}
-
-static bool token_is(struct base_slice token, const char *word)
-{
-    return base_slice_equal_nocase(token, base_slice_str(word));
-}
-
-/* The next item up to a comma outside of all brackets, blanks trimmed. False at the end. */
+/* Takes the text up to the next comma outside all brackets, without surrounding blanks and
+ * comments. Returns false at the end. */
 static bool next_item(struct base_slice *text, struct base_slice *item)
 {
-    const uint8_t *end = text->data + text->len;
     if (text->len == 0)
         return false;
-    const uint8_t *from = skip_blank(text->data, end), *p = from, *last = from;
-    int depth = 0;
-    while (p < end && !(*p == ',' && depth <= 0)) {
-        depth += *p == '(' || *p == '<' ? 1 : *p == ')' || *p == '>' ? -1 : 0;
-        last = p = skip_token(p, end);
-        p = skip_blank(p, end);
+    struct base_slice token = vtabi_next_token(text);
+    *item = base_slice(token.data, 0);
+    for (int depth = 0; token.len && !(token.data[0] == ',' && depth <= 0);
+         token = vtabi_next_token(text)) {
+        const uint8_t c = token.data[0];
+        depth += (c == '(' || c == '<') - (c == ')' || c == '>');
+        item->len = (size_t)(token.data + token.len - item->data);
     }
-    *item = base_slice(from, (size_t)(last - from));
-    p += p < end;
-    *text = base_slice(p, (size_t)(end - p));
     return true;
 }
 
@@ -107,7 +50,7 @@ static int unquote(struct base_arena *arena, struct base_slice token, bool fold,
 static bool is_identifier(struct base_slice token)
 {
     return token.len &&
-           (token.data[0] == '"' || (is_word(token.data[0]) && !isdigit(token.data[0])));
+           (token.data[0] == '"' || (vtabi_is_word_byte(token.data[0]) && !isdigit(token.data[0])));
 }
 
 /* The arguments. */
@@ -116,10 +59,10 @@ static bool is_identifier(struct base_slice token)
 static bool parse_option(struct base_slice item, struct base_slice *name, struct base_slice *value)
 {
     struct base_slice rest = item;
-    *name = next_token(&rest);
-    struct base_slice equals = next_token(&rest);
-    *value = next_token(&rest);
-    return name->len && token_is(equals, "=") && value->len;
+    *name = vtabi_next_token(&rest);
+    struct base_slice equals = vtabi_next_token(&rest);
+    *value = vtabi_next_token(&rest);
+    return name->len && vtabi_token_is(equals, "=") && value->len;
 }
 
 static int set_option(struct base_arena *arena, struct base_slice name, struct base_slice value,
@@ -128,21 +71,21 @@ static int set_option(struct base_arena *arena, struct base_slice name, struct b
     if (value.data[0] != '\'' && value.data[0] != '"')
         return base_err_set(err, BASE_E_INVALID, "option %.*s: its value must be in quotes",
                             BASE_SLICE_ARG(name));
-    if (token_is(name, "short_names")) {
-        out->long_names = token_is(value, "'no'");
-        if (out->long_names || token_is(value, "'yes'"))
+    if (vtabi_token_is(name, "short_names")) {
+        out->long_names = vtabi_token_is(value, "'no'");
+        if (out->long_names || vtabi_token_is(value, "'yes'"))
             return BASE_OK;
         return base_err_set(err, BASE_E_INVALID, "short_names: 'yes' or 'no'");
     }
-    if (token_is(name, "keyspace"))
+    if (vtabi_token_is(name, "keyspace"))
         return unquote(arena, value, false, &out->keyspace, err);
-    if (token_is(name, "with"))
+    if (vtabi_token_is(name, "with"))
         return unquote(arena, value, false, &out->with, err);
-    if (token_is(name, "table")) {
+    if (vtabi_token_is(name, "table")) {
         out->names_table = true;
         return unquote(arena, value, false, &out->table, err);
     }
-    if (!token_is(name, "node"))
+    if (!vtabi_token_is(name, "node"))
         return base_err_set(err, BASE_E_INVALID,
                             "unknown option %.*s: there are keyspace, table, with, node and "
                             "short_names",
@@ -160,11 +103,12 @@ static int parse_attach(struct base_arena *arena, struct base_slice item, bool *
                         struct vtabi_definition *out, struct base_err *err)
 {
     struct base_slice rest = item;
-    struct base_slice first = next_token(&rest), dot = next_token(&rest),
-                      second = next_token(&rest);
-    struct base_slice more = next_token(&rest);
-    *is_attach = is_identifier(first) &&
-                 ((dot.len == 0) || (token_is(dot, ".") && is_identifier(second) && !more.len));
+    struct base_slice first = vtabi_next_token(&rest), dot = vtabi_next_token(&rest),
+                      second = vtabi_next_token(&rest);
+    struct base_slice more = vtabi_next_token(&rest);
+    *is_attach =
+        is_identifier(first) &&
+        ((dot.len == 0) || (vtabi_token_is(dot, ".") && is_identifier(second) && !more.len));
     if (!*is_attach)
         return BASE_OK;
     out->attach = true;
@@ -261,8 +205,8 @@ const char *vtabi_sql_type(const struct base_type *type)
 static struct base_slice type_text(struct base_slice rest)
 {
     struct base_slice scan = rest, token;
-    while ((token = next_token(&scan)).len)
-        if (token_is(token, "static") || token_is(token, "primary"))
+    while ((token = vtabi_next_token(&scan)).len)
+        if (vtabi_token_is(token, "static") || vtabi_token_is(token, "primary"))
             return base_slice(rest.data, (size_t)(token.data - rest.data));
     return rest;
 }
@@ -281,9 +225,9 @@ int vtabi_define_columns(struct base_arena *arena, struct base_slice definitions
     text = definitions;
     while (next_item(&text, &item)) {
         const struct base_type *type;
-        struct base_slice rest = item, name = next_token(&rest), peek = rest;
+        struct base_slice rest = item, name = vtabi_next_token(&rest), peek = rest;
         if (!is_identifier(name) ||
-            (token_is(name, "primary") && token_is(next_token(&peek), "key")))
+            (vtabi_token_is(name, "primary") && vtabi_token_is(vtabi_next_token(&peek), "key")))
             continue;
         struct vtabi_declared *column = &(*out)[(*count)++];
         int rc = unquote(arena, name, true, &column->name, err);
@@ -597,7 +541,7 @@ static void offer_all(struct base_nearest *n, const struct vtabi_definition *def
 {
     struct base_slice text = definition->columns, item;
     while (next_item(&text, &item))
-        base_nearest_offer(n, next_token(&item));
+        base_nearest_offer(n, vtabi_next_token(&item));
     for (size_t k = 0; schema && k < schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &schema->keyspaces[k];
         base_nearest_offer(n, keyspace->name);
@@ -618,7 +562,7 @@ void vtabi_define_suggest(const struct vtabi_definition *definition,
     const uint8_t *p = (const uint8_t *)err->text, *end = p + strlen(err->text);
     for (uint8_t before = 0; p < end; before = *p++) {
         const uint8_t *word = p;
-        while (p < end && is_word(*p))
+        while (p < end && vtabi_is_word_byte(*p))
             p++;
         struct base_nearest n = base_nearest_to(base_slice(word, (size_t)(p - word)));
         if ((before == '\'' || before == '.') && n.word.len > 1)

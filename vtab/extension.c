@@ -10,6 +10,7 @@
 SQLITE_EXTENSION_INIT1
 
 #include "vtab/extension.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
 /* Tests whether the extension was loaded into this connection before. PRAGMA function_list would

@@ -1,5 +1,5 @@
-/* Terms that no key took, tested on the decoded row by the column's own type (what we convert is
- * never left for SQLite to compare again as text: docs/architecture.md). A NULL never matches. */
+/* Operands of comparisons, and filters: terms on columns that are not part of the key lookup, which
+ * the cursor evaluates on each decoded row. A NULL never matches. */
 #include "base/schema/schema.h"
 #include "vtab/vtab_private.h"
 
@@ -23,23 +23,70 @@ void vtabi_set_zero(struct base_buf *buf, size_t at, bool negative)
     buf->data[at] = negative ? 0x80 : 0;
 }
 
+bool vtabi_has_value_index(const struct base_table *table, const struct base_column *column)
+{
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].column == column->id && table->indexes[i].target == BASE_INDEX_VALUE)
+            return true;
+    return false;
+}
+
+static struct base_slice text_of(sqlite3_value *value)
+{
+    const unsigned char *text = sqlite3_value_text(value); /* before the length: it may convert */
+    return base_slice(text, (size_t)sqlite3_value_bytes(value));
+}
+
+bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
+{
+    return sqlite3_value_type(in) == SQLITE_TEXT &&
+           base_value_validate(type, text_of(in), NULL) == BASE_OK;
+}
+
+bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal)
+{
+    if (!base_type_is_textual(type) || is_literal)
+        return false;
+    const int kind = sqlite3_value_type(in);
+    return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) && !sqlite3_value_frombind(in);
+}
+
+/* Converts the operand as SQLite does before it compares it with a column of this type. */
+static void apply_affinity(const struct base_type *type, sqlite3_value *in,
+                           struct base_sql_value *out)
+{
+    const enum base_sql_kind affinity = base_type_traits[type->kind]->sql;
+    if (affinity == BASE_SQL_INTEGER || affinity == BASE_SQL_REAL)
+        (void)sqlite3_value_numeric_type(in);
+    vtabi_value_get(in, out);
+    if (base_type_is_textual(type) && (out->kind == BASE_SQL_INTEGER || out->kind == BASE_SQL_REAL))
+        *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = text_of(in)};
+}
+
+int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
+                  sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
+                  struct base_err *err)
+{
+    struct base_sql_value sql;
+    apply_affinity(column->type, in, &sql);
+    int rc = base_operand_from_sql(column->type, &sql, operand, out, err);
+    if (rc != BASE_OK)
+        return vtabi_wrap_column(table, column, rc, err);
+    if (*operand == BASE_OPERAND_HIGH && column->type->kind == BASE_TYPE_BLOB)
+        *operand = BASE_OPERAND_LOW; /* numbers and text sort before every blob */
+    return BASE_OK;
+}
+
 int vtabi_operand_equal(const struct vtabi_table *table, const struct base_column *column,
                         sqlite3_value *in, struct base_buf *out, bool *none, struct base_err *err)
 {
-    struct base_sql_value sql;
     enum base_operand operand;
     size_t from = out->len;
-    vtabi_value_get(in, &sql);
-    *none = sql.kind == BASE_SQL_NULL;
-    if (*none)
-        return BASE_OK;
-    int rc = base_operand_from_sql(column->type, &sql, &operand, out, err);
-    if (rc != BASE_OK)
-        return vtabi_wrap_column(table, column, rc, err);
+    int rc = vtabi_operand(table, column, in, &operand, out, err);
     *none = operand != BASE_OPERAND_EXACT;
     if (*none)
         out->len = from;
-    return BASE_OK;
+    return rc;
 }
 
 /* The next "op[column]" of idxStr: its operator as one letter and the column. False when there is
@@ -106,16 +153,14 @@ static void adjust(struct vtabi_filter *filter, enum base_operand operand)
     case BASE_OPERAND_BELOW:
         if (less || greater)
             filter->op = less ? 'l' : '>';
-        else if (filter->op == '!')
-            filter->always = true;
         else
             filter->never = true;
         return;
     case BASE_OPERAND_LOW:
-        filter->always = greater || filter->op == '!';
+        filter->always = greater;
         break;
     case BASE_OPERAND_HIGH:
-        filter->always = less || filter->op == '!';
+        filter->always = less;
         break;
     case BASE_OPERAND_NONE:
         break;
@@ -126,14 +171,10 @@ static void adjust(struct vtabi_filter *filter, enum base_operand operand)
 static int set_single(const struct vtabi_table *table, struct vtabi_filter *filter,
                       const struct base_column *column, sqlite3_value *in, struct base_err *err)
 {
-    struct base_sql_value sql;
-    enum base_operand operand = BASE_OPERAND_NONE;
-    vtabi_value_get(in, &sql);
-    if (sql.kind != BASE_SQL_NULL) {
-        int rc = base_operand_from_sql(column->type, &sql, &operand, &filter->values, err);
-        if (rc != BASE_OK)
-            return vtabi_wrap_column(table, column, rc, err);
-    }
+    enum base_operand operand;
+    int rc = vtabi_operand(table, column, in, &operand, &filter->values, err);
+    if (rc != BASE_OK)
+        return rc;
     adjust(filter, operand);
     filter->operands = sqlite3_malloc64(sizeof filter->operands[0]);
     if (!filter->operands)
@@ -144,7 +185,7 @@ static int set_single(const struct vtabi_table *table, struct vtabi_filter *filt
 }
 
 int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_binding *binding,
-                        const char *idx_str, sqlite3_value **argv, size_t count,
+                        const char *idx_str, sqlite3_value **argv, size_t count, uint64_t literals,
                         struct vtabi_filter **filters, struct base_err *err)
 {
     const char *p = idx_str ? strstr(idx_str, " filter ") : NULL;
@@ -162,6 +203,8 @@ int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_bind
         const struct base_column *column = binding->columns[filter->column - table->column_first];
         if (!column)
             filter->never = true; /* dropped since the plan was made: NULL */
+        else if (vtabi_may_compare_as_number(column->type, argv[i], literals >> i & 1))
+            filter->always = true; /* SQLite tests the term */
         else if (filter->op == '~')
             rc = set_list(table, filter, column, argv[i], err);
         else
@@ -205,8 +248,6 @@ static bool passes(const struct vtabi_filter *filter, const struct base_type *ty
     switch (filter->op) {
     case '=':
         return c == 0;
-    case '!':
-        return c != 0;
     case '<':
         return c < 0;
     case 'l':

@@ -314,6 +314,19 @@ static void batch_function(sqlite3_context *context, int argc, sqlite3_value **a
         sqlite3_result_text(context, host->unlogged ? "unlogged" : "logged", -1, SQLITE_STATIC);
 }
 
+static void join_prefetch_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    struct vtabi_host *host = host_of(context);
+    if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
+        sqlite3_result_error(context,
+                             "ringlet_join_prefetch: pass 1 to enable it or 0 to disable it", -1);
+        return;
+    }
+    if (argc == 1)
+        host->prefetches_joins = sqlite3_value_int64(argv[0]) != 0;
+    sqlite3_result_int(context, host->prefetches_joins);
+}
+
 /* Identifiers and tokens. */
 
 static void result_uuid(sqlite3_context *context, struct base_uuid id)
@@ -493,6 +506,7 @@ int vtabi_functions_register(struct vtabi_host *host)
         {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function},
         {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function},
         {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function},
+        {"ringlet_join_prefetch", -1, SQLITE_DIRECTONLY, join_prefetch_function},
         {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function},
         {"ringlet_timeuuid", -1, SQLITE_INNOCUOUS, timeuuid_function},
         {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function},

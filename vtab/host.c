@@ -73,6 +73,20 @@ void vtabi_host_release(void *arg)
     sqlite3_free(host);
 }
 
+bool vtabi_host_is_utf8(struct vtabi_host *host)
+{
+    sqlite3_stmt *pragma = NULL;
+    if (!host->encoding &&
+        sqlite3_prepare_v2(host->db, "PRAGMA encoding", -1, &pragma, NULL) == SQLITE_OK) {
+        const char *name = sqlite3_step(pragma) == SQLITE_ROW
+                               ? (const char *)sqlite3_column_text(pragma, 0)
+                               : NULL;
+        host->encoding = name && strncmp(name, "UTF-16", 6) == 0 ? SQLITE_UTF16 : SQLITE_UTF8;
+        sqlite3_finalize(pragma);
+    }
+    return host->encoding != SQLITE_UTF16;
+}
+
 /* The database file of a schema, or NULL for memory and temporary ones. */
 static const char *database_file(struct vtabi_host *host, const char *schema)
 {

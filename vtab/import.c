@@ -2,6 +2,7 @@
  * schema of that name. Run again, it adds what is new, renews tables whose columns changed, and
  * drops what is gone. */
 #include "base/schema/schema.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
 #include <unistd.h>

@@ -1,15 +1,20 @@
-/* The planner. It relies on what tests/sql/ proves of SQLite 3.40 (docs: the extension's
- * reference):
+/* The planner (xBestIndex). A plan may change how fast a query runs, never what it returns.
  *
- * 1. A query may not fail here: SQLite asks for terms of an OR one by one. What cannot be served
- *    gets a plan that costs 1e50 and fails in xFilter, if it is ever run.
- * 2. A term is taken only if it compares as the column's type does: LIKE adds ranges with NOCASE.
- * 3. A taken term is omitted: SQLite must not test again as text what we converted. It ignores
- *    `omit` for terms past the 16th; the plan says so (echo).
- * 4. LIMIT is taken only when every other term is taken and the order is ours.
- * 5. IN lists are taken whole; then SQLite believes orderByConsumed, and slices come sorted. */
+ * 1. Planning never fails, because SQLite offers the terms of an OR one at a time. A query that
+ *    cannot be served gets a plan that costs 1e50 and fails in xFilter.
+ * 2. A term is used only if SQLite would compare as the column's type does. SQLite does not report
+ *    the collation of <>, so that operator is never used.
+ * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
+ *    text column that depends on the affinity of the other operand, which is not reported, so only
+ *    terms with a text literal are omitted there. SQLite also retests terms past the 16th.
+ * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
+ *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
+ *    offers them to each arm of a compound.
+ * 5. ORDER BY is consumed only within one partition, and only on columns that SQLite sorts as the
+ *    store does. IN lists are taken whole, and their slices are sorted. */
 #include "vtab/plan.h"
 #include "base/schema/schema.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
 #include <stdio.h>
@@ -21,12 +26,11 @@ int vtabi_plan_encode(const struct vtabi_plan *plan)
 {
     BASE_ASSERT(plan->prefix_count <= VTABI_PLAN_PREFIX_MAX);
     BASE_ASSERT(plan->filter_count <= VTABI_PLAN_FILTERS_MAX);
-    unsigned bits = (unsigned)plan->kind | (unsigned)plan->reversed << 2 | (unsigned)plan->in << 3 |
-                    (unsigned)plan->allow << 4 | (unsigned)plan->consistency << 5 |
-                    (unsigned)plan->limit << 6 | (unsigned)plan->offset << 7 |
-                    (unsigned)plan->echo << 8 | (unsigned)plan->lower << 9 |
-                    (unsigned)plan->upper << 11 | plan->prefix_count << 13 |
-                    plan->filter_count << 24 | (unsigned)plan->times << 30;
+    unsigned bits =
+        (unsigned)plan->kind | (unsigned)plan->reversed << 2 | (unsigned)plan->in << 3 |
+        (unsigned)plan->allow << 4 | (unsigned)plan->consistency << 5 | (unsigned)plan->limit << 6 |
+        (unsigned)plan->offset << 7 | (unsigned)plan->lower << 9 | (unsigned)plan->upper << 11 |
+        plan->prefix_count << 13 | plan->filter_count << 24 | (unsigned)plan->times << 30;
     return (int)bits;
 }
 
@@ -41,7 +45,6 @@ void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan)
         .consistency = bits >> 5 & 1,
         .limit = bits >> 6 & 1,
         .offset = bits >> 7 & 1,
-        .echo = bits >> 8 & 1,
         .lower = (enum vtabi_bound)(bits >> 9 & 3),
         .upper = (enum vtabi_bound)(bits >> 11 & 3),
         .prefix_count = bits >> 13 & VTABI_PLAN_PREFIX_MAX,
@@ -50,11 +53,16 @@ void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan)
     };
 }
 
-uint64_t vtabi_plan_columns(const char *idx_str)
+struct vtabi_plan_notes vtabi_plan_get_notes(const char *idx_str)
 {
-    uint64_t used;
-    memcpy(&used, idx_str + strlen(idx_str) + 1, sizeof used);
-    return used;
+    struct vtabi_plan_notes notes;
+    memcpy(&notes, idx_str + strlen(idx_str) + 1, sizeof notes);
+    return notes;
+}
+
+void vtabi_plan_set_notes(const char *idx_str, const struct vtabi_plan_notes *notes)
+{
+    memcpy((char *)(uintptr_t)idx_str + strlen(idx_str) + 1, notes, sizeof *notes);
 }
 
 /* One call of xBestIndex. */
@@ -66,7 +74,7 @@ struct planner {
     sqlite3_index_info *info;
     struct vtabi_plan plan;
     int argc;
-    int exact_count; /* terms that nobody else tests */
+    struct vtabi_plan_notes notes;
     bool in_partition;
     double row_count; /* estimate */
     struct base_buf text;
@@ -98,24 +106,84 @@ static bool is_equality(unsigned char op)
     return op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS;
 }
 
-/* Does the term compare as the column's type does? BINARY is what a comparison with another table's
- * column asks for, and what most types have; ours come with columns, and for all columns of a row
- * value SQLite names the first one's. Numbers and blobs have no collation. */
-static bool collates(const struct planner *p, int i)
+/* Returns the column that constraint i restricts, or NULL if it is hidden or was dropped. */
+static const struct base_column *constrained_column(const struct planner *p, int i)
 {
-    const char *collation = sqlite3_vtab_collation(p->info, i);
-    int index = p->info->aConstraint[i].iColumn - p->table->column_first;
-    if (strcmp(collation, "BINARY") == 0 || sqlite3_strnicmp(collation, "ringlet_", 8) == 0)
+    const int index = p->info->aConstraint[i].iColumn - p->table->column_first;
+    return index >= 0 && index < p->table->column_count ? p->binding->columns[index] : NULL;
+}
+
+/* Returns the operand of constraint i if it is a literal, else NULL. */
+static sqlite3_value *literal_operand(const struct planner *p, int i)
+{
+    sqlite3_value *value;
+    return sqlite3_vtab_rhs_value(p->info, i, &value) == SQLITE_OK ? value : NULL;
+}
+
+static bool has_own_collation(const struct base_type *type)
+{
+    return strcmp(vtabi_collation(type), "BINARY") != 0;
+}
+
+/* Returns true if SQLite sorts the type's values as the store does. It sorts collections as their
+ * JSON text, and text in a UTF-16 database by its UTF-16 bytes. */
+static bool sorts_as_stored(const struct planner *p, const struct base_type *type)
+{
+    if (base_type_is_textual(type))
+        return vtabi_host_is_utf8(p->table->host);
+    return base_type_traits[type->kind]->sql != BASE_SQL_TEXT ? type->kind < BASE_TYPE_LIST
+                                                              : has_own_collation(type);
+}
+
+/* For every column of (a, b) IN (SELECT ...), SQLite reports the collation of the first. Returns
+ * true if that explains why constraint i has the collation of another type. */
+static bool has_collation_of_row_value(const struct planner *p, int i, const char *collation)
+{
+    if (p->info->aConstraint[i].op != SQLITE_INDEX_CONSTRAINT_EQ ||
+        sqlite3_vtab_in(p->info, i, -1) || literal_operand(p, i))
+        return false;
+    for (int k = 0; k < i; k++) {
+        const struct base_column *first = constrained_column(p, k);
+        if (first && p->info->aConstraint[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
+            sqlite3_stricmp(vtabi_collation(first->type), collation) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if SQLite compares the operands of constraint i as the column's type does. */
+static bool compares_by_type(const struct planner *p, int i)
+{
+    const struct base_column *column = constrained_column(p, i);
+    if (!column)
         return true;
-    const struct base_column *column =
-        index >= 0 && index < p->table->column_count ? p->binding->columns[index] : NULL;
-    return column && strcmp(vtabi_sql_type(column->type), "TEXT") != 0;
+    if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
+        return false;
+    const char *collation = sqlite3_vtab_collation(p->info, i);
+    if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
+        sqlite3_stricmp(collation, vtabi_collation(column->type)) == 0)
+        return true;
+    /* BINARY comes from another table's column on the left of a join condition, which we compare by
+     * type (docs/sql.md). With a literal it comes from COLLATE, LIKE or GLOB, and means bytes. */
+    if (sqlite3_stricmp(collation, "BINARY") == 0)
+        return !literal_operand(p, i);
+    return has_collation_of_row_value(p, i, collation);
+}
+
+/* Returns true if the cursor evaluates constraint i exactly, whatever its operand turns out to be. */
+static bool is_exact(const struct planner *p, int i)
+{
+    const struct base_column *column = constrained_column(p, i);
+    if (!column || !base_type_is_textual(column->type))
+        return true;
+    sqlite3_value *literal = literal_operand(p, i);
+    return literal && vtabi_is_valid_text(column->type, literal);
 }
 
 static bool may_use(const struct planner *p, int i)
 {
     return p->info->aConstraint[i].usable && p->info->aConstraintUsage[i].argvIndex == 0 &&
-           collates(p, i);
+           compares_by_type(p, i);
 }
 
 /* The constraint that fixes a key column, single values before IN lists; -1: none. IS counts where
@@ -147,19 +215,21 @@ static int find_bound(const struct planner *p, int column, int op_strict, int op
     return -1;
 }
 
-/* Take constraint i as the next argument. True when it is a whole IN list. */
+/* Passes the operand of constraint i to xFilter as the next argument. */
+static void pass_operand(struct planner *p, int i)
+{
+    if (p->argc < 64 && literal_operand(p, i))
+        p->notes.literals |= (uint64_t)1 << p->argc;
+    p->info->aConstraintUsage[i].argvIndex = ++p->argc;
+}
+
+/* Makes the cursor evaluate constraint i. Returns true if its operand is a whole IN list. */
 static bool use_constraint(struct planner *p, int i)
 {
-    struct sqlite3_index_constraint_usage *usage = &p->info->aConstraintUsage[i];
-    bool in = false;
-    usage->argvIndex = ++p->argc;
-    usage->omit = 1;
-    if (i < OMIT_INDEX_END)
-        in = sqlite3_vtab_in(p->info, i, 1);
-    else
-        p->plan.echo = true;
+    const bool in = i < OMIT_INDEX_END && sqlite3_vtab_in(p->info, i, 1);
+    pass_operand(p, i);
+    p->info->aConstraintUsage[i].omit = is_exact(p, i);
     p->plan.in |= in;
-    p->exact_count += i < OMIT_INDEX_END;
     return in;
 }
 
@@ -242,6 +312,7 @@ static bool plan_partition(struct planner *p)
     }
     if (single && p->plan.prefix_count == schema->clustering_count) {
         p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
+        p->notes.unique = true;
         p->row_count = 1;
     }
     if (p->row_count < 1)
@@ -261,9 +332,8 @@ static bool allows_by(struct planner *p, int column)
         if (c->iColumn != column || !c->usable)
             continue;
         if (is_equality(c->op) && !p->plan.allow) {
-            p->info->aConstraintUsage[i].argvIndex = ++p->argc;
+            pass_operand(p, i);
             p->info->aConstraintUsage[i].omit = 1;
-            p->exact_count += i < OMIT_INDEX_END;
             p->plan.allow = true;
         }
         allowed |= is_equality(c->op) || c->op == SQLITE_INDEX_CONSTRAINT_NE ||
@@ -287,8 +357,6 @@ static const char *filter_op(unsigned char op, bool in)
     switch (op) {
     case SQLITE_INDEX_CONSTRAINT_EQ:
         return in ? "~" : "=";
-    case SQLITE_INDEX_CONSTRAINT_NE:
-        return "!";
     case SQLITE_INDEX_CONSTRAINT_GT:
         return ">";
     case SQLITE_INDEX_CONSTRAINT_GE:
@@ -302,23 +370,24 @@ static const char *filter_op(unsigned char op, bool in)
     }
 }
 
-/* A comparison that the cursor makes by the column's own type: any that no key took, on a scalar
- * column. */
+/* Returns the operator with which the cursor can evaluate constraint i as a filter, or NULL if the
+ * term is left to SQLite. */
 static const char *may_filter(const struct planner *p, int i)
 {
-    const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-    int index = c->iColumn - p->table->column_first;
-    if (i >= OMIT_INDEX_END || index < 0 || index >= p->table->column_count ||
-        !filter_op(c->op, false) || !may_use(p, i))
+    const unsigned char op = p->info->aConstraint[i].op;
+    const struct base_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
+    if (i >= OMIT_INDEX_END || !column || column->type->kind >= BASE_TYPE_LIST ||
+        column->type->kind == BASE_TYPE_DURATION || !may_use(p, i))
         return NULL;
-    const struct base_column *column = p->binding->columns[index];
-    if (!column || column->type->kind >= BASE_TYPE_LIST || column->type->kind == BASE_TYPE_DURATION)
+    const bool in = sqlite3_vtab_in(p->info, i, -1);
+    /* SQLite looks a value up in an IN list, whereas we would convert the list in each xFilter. */
+    if (in && p->plan.kind != VTABI_PLAN_SCAN && !has_own_collation(column->type))
         return NULL;
-    bool in = sqlite3_vtab_in(p->info, i, -1);
-    /* A list for each few rows of a join: SQLite looks its values up, we would read them all. */
-    if (in && p->plan.kind != VTABI_PLAN_SCAN && vtabi_is_natural(column->type))
+    /* A filter that SQLite has to repeat is worthwhile only if an index serves it. */
+    if (!is_exact(p, i) && (in || op != SQLITE_INDEX_CONSTRAINT_EQ ||
+                            !vtabi_has_value_index(p->binding->table, column)))
         return NULL;
-    return filter_op(c->op, in);
+    return filter_op(op, in);
 }
 
 /* Is there an equality that an index of the table serves? Then rows are found without their keys,
@@ -328,14 +397,8 @@ static bool has_indexed_equality(const struct planner *p)
     const struct base_table *table = p->binding->table;
     for (int i = 0; i < p->info->nConstraint && table->index_count; i++) {
         const char *op = may_filter(p, i);
-        if (!op || op[0] != '=')
-            continue;
-        const struct base_column *column =
-            p->binding->columns[p->info->aConstraint[i].iColumn - p->table->column_first];
-        for (size_t k = 0; k < table->index_count; k++)
-            if (table->indexes[k].column == column->id &&
-                table->indexes[k].target == BASE_INDEX_VALUE)
-                return true;
+        if (op && op[0] == '=' && vtabi_has_value_index(table, constrained_column(p, i)))
+            return true;
     }
     return false;
 }
@@ -361,13 +424,17 @@ static void take_filters(struct planner *p)
 
 /* Order, limit. */
 
-/* Is the column the same in all rows of this plan? */
+/* Returns true if the key column has the same value in all rows of this plan. For a text column
+ * xFilter verifies this (request.c). */
 static bool is_fixed(const struct planner *p, int column)
 {
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        if (c->iColumn == column && is_equality(c->op) &&
-            p->info->aConstraintUsage[i].argvIndex > 0 && !sqlite3_vtab_in(p->info, i, -1))
+        const int argument = p->info->aConstraintUsage[i].argvIndex;
+        const bool is_key =
+            (size_t)argument <= p->binding->table->partition_key_count + p->plan.prefix_count;
+        if (c->iColumn == column && is_equality(c->op) && argument > 0 &&
+            !sqlite3_vtab_in(p->info, i, -1) && (is_key || is_exact(p, i)))
             return true;
     }
     return false;
@@ -391,10 +458,10 @@ static void plan_order(struct planner *p)
         if (next == binding->table->clustering_count)
             break; /* rows are unique by now: the rest orders nothing */
         int column = binding->clustering[next];
-        if (column != by->iColumn)
+        const struct base_column *stored = binding->columns[column - p->table->column_first];
+        if (column != by->iColumn || !sorts_as_stored(p, stored->type))
             return;
-        bool against =
-            binding->columns[column - p->table->column_first]->descending != (by->desc != 0);
+        bool against = stored->descending != (by->desc != 0);
         if (decided && against != reversed)
             return;
         decided = true;
@@ -402,6 +469,7 @@ static void plan_order(struct planner *p)
         next++;
     }
     p->info->orderByConsumed = 1;
+    p->notes.ordered = true;
     p->plan.reversed = reversed;
     say(p, reversed ? " order reversed" : " order");
 }
@@ -431,25 +499,20 @@ static void plan_common(struct planner *p)
         p->plan.consistency = true;
         say(p, " consistency");
     }
-    int wanted = p->info->nConstraint;
     for (i = 0; i < p->info->nConstraint; i++) {
-        unsigned char op = p->info->aConstraint[i].op;
-        if (op != SQLITE_INDEX_CONSTRAINT_LIMIT && op != SQLITE_INDEX_CONSTRAINT_OFFSET)
-            continue;
-        wanted--;
-        if (!p->info->aConstraint[i].usable || i >= OMIT_INDEX_END)
-            return;
-        *(op == SQLITE_INDEX_CONSTRAINT_LIMIT ? &limit : &offset) = i;
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_LIMIT)
+            limit = i;
+        if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_OFFSET)
+            offset = i;
     }
-    if (limit < 0 || p->exact_count != wanted || (p->info->nOrderBy && !p->info->orderByConsumed))
+    if (limit < 0 || (p->info->nOrderBy && !p->info->orderByConsumed))
         return;
-    p->info->aConstraintUsage[limit].argvIndex = ++p->argc;
-    p->info->aConstraintUsage[limit].omit = 1;
+    pass_operand(p, limit);
     p->plan.limit = true;
     say(p, " limit");
     if (offset >= 0) {
-        p->info->aConstraintUsage[offset].argvIndex = ++p->argc;
-        p->info->aConstraintUsage[offset].omit = 1;
+        pass_operand(p, offset);
         p->plan.offset = true;
         say(p, " offset");
     }
@@ -541,7 +604,7 @@ static void plan_cost(struct planner *p)
 int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct planner p = {.table = table, .info = info};
+    struct planner p = {.table = table, .info = info, .notes.columns_used = info->colUsed};
     base_buf_init(&p.text, VTABI_BUF_MAX);
     /* When the node cannot be asked, xFilter will say why; DROP and .schema must work all the
      * same. */
@@ -550,9 +613,9 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     vtabi_txn_prepared(table);
     if (p.binding) {
         bool keyed = plan_key(&p) || plan_partition(&p);
-        bool allowed = allows_filtering(&p);
+        p.notes.allows_filtering = allows_filtering(&p);
         p.by_index = !keyed && has_indexed_equality(&p);
-        if (!keyed && (allowed || p.by_index)) {
+        if (!keyed && (p.notes.allows_filtering || p.by_index)) {
             p.plan.kind = VTABI_PLAN_SCAN;
             say(&p, p.by_index ? "index" : "scan");
         }
@@ -573,7 +636,7 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     if (p.rc == BASE_OK)
         p.rc = base_buf_put_u8(&p.text, 0);
     if (p.rc == BASE_OK)
-        p.rc = base_buf_put(&p.text, &info->colUsed, sizeof info->colUsed);
+        p.rc = base_buf_put(&p.text, &p.notes, sizeof p.notes);
     if (p.rc == BASE_OK) {
         info->idxStr = sqlite3_malloc64(p.text.len);
         info->needToFreeIdxStr = 1;

@@ -24,8 +24,7 @@ struct vtabi_plan {
     enum vtabi_plan_kind kind;
     bool reversed;
     bool in;                                /* some key argument is a whole IN list */
-    bool allow, consistency, limit, offset; /* an argument for each */
-    bool echo;                              /* SQLite tests some taken term again: see request.c */
+    bool allow, consistency, limit, offset; /* an argument for each; the last two are hints */
     enum vtabi_bound lower, upper;          /* on the clustering column after the prefix */
     unsigned prefix_count;                  /* clustering columns with = or IN */
     unsigned filter_count;
@@ -37,8 +36,17 @@ struct vtabi_plan {
 /* What idxStr says instead of missing columns when the statement must be compiled again. */
 #define VTABI_PLAN_AGAIN "rowid"
 
-/* Behind idxStr's end, which nobody else reads, stands the statement's colUsed. */
-uint64_t vtabi_plan_columns(const char *idx_str);
+/* The rest of the plan, which is stored after idxStr's terminating NUL. */
+struct vtabi_plan_notes {
+    uint64_t columns_used; /* the statement's colUsed */
+    uint64_t literals;     /* bit i is set if argument i is a literal in the statement */
+    bool allows_filtering;
+    bool ordered, unique;    /* the plan has promised SQLite an order; at most one row */
+    bool has_no_collated_in; /* set by xFilter, so that the statement's text is searched once */
+};
+struct vtabi_plan_notes vtabi_plan_get_notes(const char *idx_str);
+/* Overwrites the notes. idxStr is our own allocation and belongs to one prepared statement. */
+void vtabi_plan_set_notes(const char *idx_str, const struct vtabi_plan_notes *notes);
 int vtabi_plan_encode(const struct vtabi_plan *plan);
 void vtabi_plan_decode(int idx_num, struct vtabi_plan *plan);
 /* xBestIndex. Never fails a legal query: without the key columns the plan is REFUSED and dear. */

@@ -4,18 +4,21 @@
  *    bound moves to the next value that exists (c < 7.5 is c <= 7). NULL matches nothing.
  * 2. IN lists multiply; partitions and slices come out ascending, each once, so that the order we
  *    claim is right.
- * 3. Bounds are positions around a value: descending columns swap the ends. */
+ * 3. Bounds are positions around a value: descending columns swap the ends.
+ * 4. On a text column the result may include too many rows, because SQLite tests the term again
+ *    (plan.c). It never includes too few: see key_search.c. */
 #include "vtab/vtab_private.h"
 
 #include "base/schema/schema.h"
 #include "base/type/key.h"
-#include "vtab/plan.h"
+#include "vtab/sqlite/statement.h"
 
 #define PRODUCT_MAX 1000000u /* keys or slices of one query's IN lists */
 
 /* Values that one key column may have. */
 struct list {
     size_t first, count; /* in spans */
+    size_t found_count;  /* of these, how many a key search contributed */
 };
 struct lists {
     struct list *lists; /* one a key column */
@@ -40,6 +43,7 @@ void vtabi_request_fini(struct vtabi_request *request)
     base_buf_fini(&request->values);
     base_buf_fini(&request->keys);
     base_buf_fini(&request->bounds);
+    vtabi_key_search_free(request->search);
     sqlite3_free(request->parts);
     sqlite3_free(request->ranges);
     *request = (struct vtabi_request){0};
@@ -122,8 +126,8 @@ static int add_span(struct vtabi_request *request, struct lists *lists, struct l
     return BASE_OK;
 }
 
-static int add_value(struct vtabi_request *request, struct lists *lists, struct list *list,
-                     const struct base_column *column, sqlite3_value *in, struct base_err *err)
+static int add_operand(struct vtabi_request *request, struct lists *lists, struct list *list,
+                       const struct base_column *column, sqlite3_value *in, struct base_err *err)
 {
     bool none;
     size_t at = request->values.len;
@@ -143,18 +147,98 @@ static int add_value(struct vtabi_request *request, struct lists *lists, struct 
     return add_span(request, lists, list, other, err);
 }
 
-static int add_list(struct vtabi_request *request, struct lists *lists, struct list *list,
-                    const struct base_column *column, bool may_be_in, sqlite3_value *in,
+static bool is_literal(const struct vtabi_request *request, size_t argument)
+{
+    return argument < 64 && request->notes.literals >> argument & 1;
+}
+
+/* The list that receives the results of a key search. */
+struct destination {
+    struct vtabi_request *request;
+    struct lists *lists;
+    struct list *list;
+    struct base_err *err;
+};
+
+static int add_found_key(void *ctx, struct base_slice value)
+{
+    const struct destination *to = ctx;
+    const size_t at = to->request->values.len;
+    if (base_buf_put_slice(&to->request->values, value) != BASE_OK)
+        return base_err_no_memory(to->err, NULL);
+    to->list->found_count++;
+    return add_span(to->request, to->lists, to->list, at, to->err);
+}
+
+/* Adds every stored value of the column that may equal the operand. */
+static int add_matches(struct destination *to, const struct base_column *column, sqlite3_value *in,
+                       bool literal)
+{
+    int rc = BASE_OK;
+    if (vtabi_may_compare_as_number(column->type, in, literal))
+        rc = vtabi_key_search(to->request, column, in, add_found_key, to, to->err);
+    return rc == BASE_OK ? add_operand(to->request, to->lists, to->list, column, in, to->err) : rc;
+}
+
+/* Returns the VTABI_COLLATED_* flags that may apply to a term on this column. */
+static unsigned find_collated_in(struct vtabi_request *request, const struct base_column *column,
+                                 bool is_list)
+{
+    if (request->notes.has_no_collated_in || !base_type_is_textual(column->type))
+        return 0;
+    const unsigned found = vtabi_find_collated_in(request->table->host->db, request->has_lists);
+    request->notes.has_no_collated_in = found == 0;
+    return found & (is_list ? VTABI_COLLATED_SUBQUERY : VTABI_COLLATED_ROW_VALUE);
+}
+
+int vtabi_request_check_collation(struct vtabi_request *request, const struct base_column *column,
+                                  sqlite3_value *in, size_t argument, struct base_err *err)
+{
+    if (!base_type_is_textual(column->type) || is_literal(request, argument) ||
+        sqlite3_value_frombind(in) || !find_collated_in(request, column, false))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s.%.*s: SQLite does not tell a virtual table the collations of a "
+                        "row-value IN: use EXISTS or a join instead",
+                        request->table->name, BASE_SLICE_ARG(column->name));
+}
+
+static int add_single(struct destination *to, const struct base_column *column, sqlite3_value *in,
+                      size_t argument)
+{
+    const struct vtabi_request *request = to->request;
+    int rc = vtabi_request_check_collation(to->request, column, in, argument, to->err);
+    if (rc == BASE_OK)
+        rc = add_matches(to, column, in, is_literal(request, argument));
+    /* The plan assumed a single value. SQLite relies on that to skip sorting, and to stop an UPDATE
+     * or DELETE after the first row. */
+    if (rc == BASE_OK && to->list->found_count > 1 &&
+        (request->notes.ordered || (request->notes.unique && request->table->joined)))
+        return base_err_set(to->err, BASE_E_INVALID,
+                            "%s.%.*s: several keys equal the number %s: compare with CAST(... AS "
+                            "TEXT) to select one of them, or with IN (SELECT ...) to select all",
+                            request->table->name, BASE_SLICE_ARG(column->name),
+                            (const char *)sqlite3_value_text(in));
+    return rc;
+}
+
+/* Fills the list of key column `index` from its argument, which is a value or an IN list. */
+static int add_list(struct vtabi_request *request, struct lists *lists,
+                    const struct base_table *schema, size_t index, sqlite3_value *in,
                     struct base_err *err)
 {
+    struct destination to = {request, lists, &lists->lists[index], err};
+    const struct base_column *column = &schema->columns[index];
     sqlite3_value *value = NULL;
-    *list = (struct list){lists->span_count, 0};
-    int sqlite = may_be_in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
+    *to.list = (struct list){.first = lists->span_count};
+    int sqlite = request->has_lists ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
     if (sqlite != SQLITE_OK && sqlite != SQLITE_DONE)
-        return add_value(request, lists, list, column, in, err);
+        return add_single(&to, column, in, index);
+    if (find_collated_in(request, column, true))
+        return vtabi_key_search(request, column, NULL, add_found_key, &to, err);
     int rc = BASE_OK;
     for (; rc == BASE_OK && sqlite == SQLITE_OK && value; sqlite = sqlite3_vtab_in_next(in, &value))
-        rc = add_value(request, lists, list, column, value, err);
+        rc = add_matches(&to, column, value, false);
     return rc;
 }
 
@@ -272,21 +356,25 @@ struct bound {
     struct base_buf bytes; /* base_ckey_put's */
 };
 
-/* *nothing: no value satisfies it. */
-static int convert_bound(const struct vtabi_table *table, struct bound *bound, bool is_lower,
-                         bool strict, const struct base_column *column, sqlite3_value *in,
-                         bool *nothing, struct base_err *err)
+/* Returns true if a bound on a text column has no position among the stored keys. */
+static bool is_unusable_bound(const struct base_type *type, sqlite3_value *in, bool literal)
 {
-    struct base_sql_value sql;
+    return vtabi_may_compare_as_number(type, in, literal) ||
+           (base_type_is_textual(type) && sqlite3_value_type(in) == SQLITE_TEXT &&
+            !vtabi_is_valid_text(type, in));
+}
+
+/* Converts argv[argument]. Sets *nothing if no value satisfies the bound. */
+static int convert_bound(const struct vtabi_request *request, struct bound *bound, bool is_lower,
+                         bool strict, const struct base_column *column, sqlite3_value **argv,
+                         size_t argument, bool *nothing, struct base_err *err)
+{
     struct base_buf value;
-    enum base_operand operand = BASE_OPERAND_NONE;
-    int rc = BASE_OK;
+    enum base_operand operand;
+    if (is_unusable_bound(column->type, argv[argument], is_literal(request, argument)))
+        return BASE_OK;
     base_buf_init(&value, VTABI_BUF_MAX);
-    vtabi_value_get(in, &sql);
-    if (sql.kind != BASE_SQL_NULL)
-        rc = base_operand_from_sql(column->type, &sql, &operand, &value, err);
-    if (rc != BASE_OK)
-        rc = vtabi_wrap_column(table, column, rc, err);
+    int rc = vtabi_operand(request->table, column, argv[argument], &operand, &value, err);
     switch (rc == BASE_OK ? operand : BASE_OPERAND_LOW) {
     case BASE_OPERAND_NONE:
         *nothing = true;
@@ -440,7 +528,7 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
 
 /* All. */
 
-static int convert_bounds(const struct vtabi_table *table, const struct vtabi_plan *plan,
+static int convert_bounds(const struct vtabi_request *request, const struct vtabi_plan *plan,
                           const struct base_table *schema, sqlite3_value **argv, int *used,
                           struct bound *lower, struct bound *upper, bool *nothing,
                           struct base_err *err)
@@ -451,11 +539,11 @@ static int convert_bounds(const struct vtabi_table *table, const struct vtabi_pl
     const struct base_column *column =
         &schema->columns[schema->partition_key_count + plan->prefix_count];
     if (plan->lower)
-        rc = convert_bound(table, lower, true, plan->lower == VTABI_BOUND_STRICT, column,
-                           argv[(*used)++], nothing, err);
+        rc = convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column, argv,
+                           (size_t)(*used)++, nothing, err);
     if (rc == BASE_OK && plan->upper)
-        rc = convert_bound(table, upper, false, plan->upper == VTABI_BOUND_STRICT, column,
-                           argv[(*used)++], nothing, err);
+        rc = convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column, argv,
+                           (size_t)(*used)++, nothing, err);
     return rc;
 }
 
@@ -472,14 +560,13 @@ static int build_partition(struct vtabi_request *request, const struct base_tabl
         return base_err_no_memory(err, NULL);
     base_buf_init(&lower.bytes, VTABI_BUF_MAX);
     base_buf_init(&upper.bytes, VTABI_BUF_MAX);
-    for (size_t i = 0; rc == BASE_OK && i < keys; i++)
-        rc = add_list(request, &lists, &lists.lists[i], &schema->columns[i], plan->in,
-                      argv[(*used)++], err);
-    if (rc == BASE_OK)
-        rc =
-            convert_bounds(request->table, plan, schema, argv, used, &lower, &upper, &nothing, err);
-    if (rc == BASE_OK && !nothing)
-        rc = build_partitions(request, &lists, schema->partition_key_count, err);
+    *used = (int)keys;
+    rc = convert_bounds(request, plan, schema, argv, used, &lower, &upper, &nothing, err);
+    for (size_t i = 0; rc == BASE_OK && i < keys && !nothing; i++) {
+        rc = add_list(request, &lists, schema, i, argv[i], err);
+        if (rc == BASE_OK && i + 1 == schema->partition_key_count)
+            rc = build_partitions(request, &lists, i + 1, err); /* a key search reads them */
+    }
     request->whole = plan->prefix_count == 0 && !plan->lower && !plan->upper;
     if (rc == BASE_OK && !nothing && !request->whole)
         rc = build_slices(request, &lists, schema, plan, &lower, &upper, err);
@@ -498,6 +585,7 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     base_buf_reset(&request->keys);
     base_buf_reset(&request->bounds);
     request->table = table;
+    request->has_lists = plan->in;
     request->part_count = request->range_count = 0;
     request->whole = false;
     *used = 0;

@@ -322,6 +322,13 @@ bool vtabi_row_quick(struct vtabi_row *row, const struct base_column *column,
         sqlite3_result_int64(context, value.integer);
         return true;
     }
+    if (column->kind == BASE_COLUMN_PARTITION_KEY) { /* SQLite retests a text key on each row */
+        if (partition_value(row, column->position, &bytes, NULL) != BASE_OK ||
+            !base_value_to_sql_quick(column->type, bytes, &value))
+            return false;
+        vtabi_value_result(context, &value);
+        return true;
+    }
     if (column->kind != BASE_COLUMN_REGULAR)
         return false;
     enum plain plain = find_plain(row, column->id, &bytes);

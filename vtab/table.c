@@ -10,6 +10,7 @@
  *    schema's. */
 #include "base/schema/schema.h"
 #include "vtab/plan.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 
 #include <stdio.h>

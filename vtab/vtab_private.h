@@ -18,6 +18,7 @@
 #include "base/row/read.h"
 #include "base/type/type.h"
 #include "node/client.h"
+#include "vtab/plan.h"
 
 struct base_column;
 struct base_schema;
@@ -28,7 +29,7 @@ struct node_session;
 struct vtabi_cells;
 struct vtabi_host;
 struct vtabi_link;
-struct vtabi_plan;
+struct vtabi_key_search;
 
 SQLITE_EXTENSION_INIT3
 
@@ -75,6 +76,8 @@ struct vtabi_host {
     char *connect_options[VTABI_CONNECT_OPTIONS];
     int consistency;
     bool unlogged;
+    bool prefetches_joins;             /* set by ringlet_join_prefetch() */
+    int encoding;                      /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
     uint64_t uuid_ticks;               /* the last timeuuid's time */
     int64_t probed_us;                 /* when an interrupt was last looked for */
     uint64_t write_count;              /* what may have changed rows of any table, until now */
@@ -169,6 +172,8 @@ BASE_MUST int vtabi_link_open(struct vtabi_link *link, const struct node_option 
 BASE_MUST int vtabi_host_connect(struct vtabi_host *host, const char *contacts,
                                  const char *const options[VTABI_CONNECT_OPTIONS],
                                  struct base_err *err);
+/* Returns true if the connection stores and compares text as UTF-8. */
+bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Close every link's node. BUSY while a cursor or a transaction uses one. */
 BASE_MUST int vtabi_host_close(struct vtabi_host *host, struct base_err *err);
 /* The connection's default link, opened, its directory made if need be. */
@@ -255,18 +260,18 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 
 struct vtabi_filter {
     int column;             /* declared index */
-    char op;                /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
+    char op;                /* '=', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
     bool always, never;     /* for values that are not NULL */
     struct base_buf values; /* operands, one after the other */
     struct base_slice *operands;
     size_t operand_count;
 };
 /* Filters from idxStr and the arguments; *filters gets count of them, to be freed by
- * vtabi_filters_free. */
+ * vtabi_filters_free. Bit i of `literals` is set if argv[i] is a literal. */
 BASE_MUST int vtabi_filters_parse(const struct vtabi_table *table,
                                   const struct vtabi_binding *binding, const char *idx_str,
-                                  sqlite3_value **argv, size_t count, struct vtabi_filter **filters,
-                                  struct base_err *err);
+                                  sqlite3_value **argv, size_t count, uint64_t literals,
+                                  struct vtabi_filter **filters, struct base_err *err);
 void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 BASE_MUST int vtabi_filters_match(const struct vtabi_table *table,
                                   const struct vtabi_filter *filters, size_t count,
@@ -283,6 +288,18 @@ static inline bool vtabi_has_zeros(const struct base_type *type)
 }
 /* Give the zero in the buffer's bytes from `at` on this sign. */
 void vtabi_set_zero(struct base_buf *buf, size_t at, bool negative);
+/* Returns true if a secondary index finds rows by the column's whole value. */
+bool vtabi_has_value_index(const struct base_table *table, const struct base_column *column);
+/* Returns true if `in` is TEXT that a column of this textual type can hold. */
+bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in);
+/* Returns true if the type is textual and `in` is a number that may have numeric affinity. SQLite
+ * then converts the column's values to numbers. Literals and parameters have no affinity. */
+bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal);
+/* Places a comparison's operand among the column's values, as base_operand_from_sql does, after
+ * applying the column's affinity to `in`. Appends the serialized value to `out`. */
+BASE_MUST int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
+                            sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
+                            struct base_err *err);
 /* Serialized operand of an equality; *none: no value of the type is equal to it. */
 BASE_MUST int vtabi_operand_equal(const struct vtabi_table *table, const struct base_column *column,
                                   sqlite3_value *in, struct base_buf *out, bool *none,
@@ -295,7 +312,12 @@ struct vtabi_span {
                                  partition's */
 };
 struct vtabi_request {
-    const struct vtabi_table *table; /* for messages */
+    /* The cursor sets these two before it builds the request. */
+    struct vtabi_plan_notes notes;
+    int consistency;
+    const struct vtabi_table *table;
+    bool has_lists;                  /* some argument is a whole IN list */
+    struct vtabi_key_search *search; /* the latest key search of this statement, or NULL */
     struct base_buf values, keys, bounds;
     struct vtabi_span *parts; /* partitions (KEY: rows), ascending */
     size_t part_count, part_cap;
@@ -310,6 +332,23 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                   struct base_err *err);
+/* Returns INVALID if the operand of an equality may come from a row-value IN with a COLLATE clause,
+ * for which the plan would miss rows. `argument` is the operand's index in xFilter's arguments. */
+BASE_MUST int vtabi_request_check_collation(struct vtabi_request *request,
+                                            const struct base_column *column, sqlite3_value *in,
+                                            size_t argument, struct base_err *err);
+
+/* key_search.c. */
+
+/* Calls `found` with each distinct stored value of a text key column that may equal `number`, or
+ * with every value if `number` is NULL. It searches the whole table for a partition key column, and
+ * the request's partitions for a clustering column. Returns the first error from `found` or from
+ * the read, or INVALID if the table is too large to search without allow_filtering. */
+BASE_MUST int vtabi_key_search(struct vtabi_request *request, const struct base_column *column,
+                               sqlite3_value *number,
+                               int (*found)(void *ctx, struct base_slice value), void *ctx,
+                               struct base_err *err);
+void vtabi_key_search_free(struct vtabi_key_search *search); /* accepts NULL */
 
 /* cursor.c. */
 
@@ -320,8 +359,6 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
 int vtabi_cursor_next(sqlite3_vtab_cursor *cursor);
 int vtabi_cursor_eof(sqlite3_vtab_cursor *cursor);
 int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column);
-/* Our text form of the type is what the user would write, so that SQLite's second look agrees. */
-bool vtabi_is_natural(const struct base_type *type);
 void vtabi_cursor_free(struct cursor *cursor); /* a spare one; NULL is fine */
 int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
 
@@ -432,12 +469,6 @@ BASE_MUST int vtabi_token(const struct base_table *table, int argc, sqlite3_valu
                           int64_t *token, struct base_err *err);
 /* A slice as NUL-terminated text of SQLite's allocator; NULL when out of memory. */
 char *vtabi_strdup(struct base_slice text);
-
-/* collation.c. */
-
-int vtabi_collations_register(sqlite3 *db);
-/* The collation that compares the SQL form of the type's values. */
-const char *vtabi_collation(const struct base_type *type);
 
 /* functions.c, import.c, eponymous.c. */
 

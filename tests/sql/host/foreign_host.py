@@ -105,6 +105,7 @@ def requests():
 
 
 joins = connect(URL)
+joins.execute("SELECT ringlet_join_prefetch(1)")
 joins.execute("""SELECT ringlet_cql('CREATE KEYSPACE j WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}')""")
 joins.execute("CREATE VIRTUAL TABLE o USING ringlet(keyspace='j', c INT, id INT, v INT, PRIMARY KEY (c, id))")
 joins.execute("CREATE VIRTUAL TABLE p USING ringlet(keyspace='j', a INT, b TEXT, v INT, PRIMARY KEY ((a, b)))")

@@ -3,10 +3,15 @@
  * compares by itself (terms of an OR, what it tests again, sorting, min() and max()) follows the
  * type as the keys do.
  *
- * Text that is no value of the type comes after all that is, in the order of its bytes: a total
- * order, whatever a query compares with. (Operands that are no text, milliseconds for a timestamp,
+ * Text that is not a value of the type is placed as the planner places an operand: '1.5' sorts
+ * between the varints 1 and 2, and 'abc' after all of them. Ties are broken by the bytes, which
+ * makes the order total. (Operands that are no text, milliseconds for a timestamp,
  * SQLite orders by their kind: no collation sees them.) */
-#include "vtab/vtab_private.h"
+#include "vtab/sqlite/collation.h"
+
+#include "base/type/type.h"
+
+SQLITE_EXTENSION_INIT3
 
 /* Of one collation of one connection: SQLite calls it under the connection's mutex. */
 struct collation {
@@ -31,11 +36,21 @@ const char *vtabi_collation(const struct base_type *type)
     return has_collation(type) ? names[type->kind] : "BINARY";
 }
 
-static bool convert(const struct base_type *type, struct base_slice text, struct base_buf *out)
+/* Returns the text's position among the type's values. `out` receives the nearest value. */
+static enum base_operand place_text(const struct base_type *type, struct base_slice text,
+                                    struct base_buf *out)
 {
-    struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    enum base_operand operand;
     base_buf_reset(out);
-    return base_value_from_sql(type, &sql, out, NULL) == BASE_OK;
+    return base_operand_from_sql(type, &sql, &operand, out, NULL) == BASE_OK ? operand
+                                                                             : BASE_OPERAND_HIGH;
+}
+
+/* Returns -1 below all values of the type, 1 above all of them, and 0 among them. */
+static int region_of(enum base_operand operand)
+{
+    return operand == BASE_OPERAND_LOW ? -1 : operand == BASE_OPERAND_HIGH;
 }
 
 static int collate(void *arg, int a_len, const void *a_data, int b_len, const void *b_data)
@@ -44,12 +59,15 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
     struct base_slice a = base_slice(a_data, (size_t)a_len), b = base_slice(b_data, (size_t)b_len);
     if (base_slice_equal(a, b))
         return 0;
-    bool a_is = convert(collation->type, a, &collation->a);
-    bool b_is = convert(collation->type, b, &collation->b);
-    if (a_is && b_is)
-        return base_value_compare(collation->type, base_buf_view(&collation->a),
-                                  base_buf_view(&collation->b));
-    return a_is != b_is ? b_is - a_is : base_slice_compare(a, b);
+    const enum base_operand x = place_text(collation->type, a, &collation->a);
+    const enum base_operand y = place_text(collation->type, b, &collation->b);
+    int c = region_of(x) - region_of(y);
+    if (c == 0 && region_of(x) == 0)
+        c = base_value_compare(collation->type, base_buf_view(&collation->a),
+                               base_buf_view(&collation->b));
+    if (c == 0)
+        c = (x == BASE_OPERAND_BELOW) - (y == BASE_OPERAND_BELOW);
+    return c || x == BASE_OPERAND_EXACT ? c : base_slice_compare(a, b);
 }
 
 static void collation_free(void *arg)
@@ -70,8 +88,8 @@ int vtabi_collations_register(sqlite3 *db)
         if (!collation)
             return SQLITE_NOMEM;
         collation->type = type;
-        base_buf_init(&collation->a, VTABI_BUF_MAX);
-        base_buf_init(&collation->b, VTABI_BUF_MAX);
+        base_buf_init(&collation->a, SIZE_MAX / 2);
+        base_buf_init(&collation->b, SIZE_MAX / 2);
         int rc = sqlite3_create_collation_v2(db, names[kind], SQLITE_UTF8, collation, collate,
                                              collation_free);
         if (rc != SQLITE_OK) {

@@ -1,0 +1,15 @@
+/* Collations that make SQLite compare a column's values as its CQL type does. */
+#ifndef VTAB_SQLITE_COLLATION_H
+#define VTAB_SQLITE_COLLATION_H
+
+#include <sqlite3ext.h>
+
+struct base_type;
+
+/* Registers all collations on the connection. Returns an SQLite result code. */
+int vtabi_collations_register(sqlite3 *db);
+/* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
+ * for example, or "BINARY" if the type has none. */
+const char *vtabi_collation(const struct base_type *type);
+
+#endif

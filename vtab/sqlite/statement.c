@@ -1,0 +1,197 @@
+/* Inspection of the running statements' SQL text (statement.h). SQLite has already parsed the text,
+ * so it is known to be well formed. */
+#include "vtab/sqlite/statement.h"
+
+#include "vtab/sqlite/token.h"
+
+SQLITE_EXTENSION_INIT3
+
+static sqlite3_stmt *next_running(sqlite3 *db, sqlite3_stmt *statement)
+{
+    do
+        statement = sqlite3_next_stmt(db, statement);
+    while (statement && !sqlite3_stmt_busy(statement));
+    return statement;
+}
+
+static struct base_slice text_of(sqlite3_stmt *statement)
+{
+    const char *sql = sqlite3_sql(statement);
+    return base_slice_str(sql ? sql : "");
+}
+
+unsigned vtabi_running_statement_count(sqlite3 *db)
+{
+    unsigned count = 0;
+    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
+        count++;
+    return count;
+}
+
+/* Advances *text past the parenthesis that closes one already read. Returns true if the word
+ * COLLATE occurs in between. */
+static bool skip_parenthesized(struct base_slice *text)
+{
+    bool has_collate = false;
+    for (int depth = 1; depth > 0 && text->len;) {
+        const struct base_slice token = vtabi_next_token(text);
+        depth += vtabi_token_is(token, "(") - vtabi_token_is(token, ")");
+        has_collate |= vtabi_token_is(token, "collate");
+    }
+    return has_collate;
+}
+
+/* Single-row INSERT. */
+
+static bool token_names(struct base_slice token, const char *name)
+{
+    if (token.len >= 2 && !vtabi_is_word_byte(token.data[0]))
+        token = base_slice(token.data + 1, token.len - 2);
+    return vtabi_token_is(token, name);
+}
+
+/* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
+static struct base_slice read_insert_target(struct base_slice *text)
+{
+    struct base_slice token;
+    do
+        token = vtabi_next_token(text);
+    while (token.len && !vtabi_token_is(token, "into"));
+    token = vtabi_next_token(text);
+    struct base_slice rest = *text;
+    if (vtabi_token_is(vtabi_next_token(&rest), ".")) {
+        *text = rest;
+        token = vtabi_next_token(text);
+    }
+    return token;
+}
+
+/* Accepts one VALUES tuple, or a SELECT that has no FROM clause and is not a compound. */
+static bool yields_single_row(struct base_slice text)
+{
+    bool in_values = false;
+    while (text.len) {
+        const struct base_slice token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, "("))
+            (void)skip_parenthesized(&text);
+        else if (vtabi_token_is(token, "returning"))
+            break;
+        else if (vtabi_token_is(token, "from") || vtabi_token_is(token, "union") ||
+                 (in_values && vtabi_token_is(token, ",")))
+            return false;
+        in_values |= vtabi_token_is(token, "values");
+    }
+    return true;
+}
+
+bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
+{
+    sqlite3_stmt *writer = NULL;
+    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s)) {
+        if (sqlite3_stmt_readonly(s))
+            continue;
+        if (writer)
+            return false;
+        writer = s;
+    }
+    if (!writer)
+        return false;
+    struct base_slice text = text_of(writer);
+    return token_names(read_insert_target(&text), table) && yields_single_row(text);
+}
+
+/* COLLATE inside IN. */
+
+static bool starts_subquery(struct base_slice text)
+{
+    const struct base_slice token = vtabi_next_token(&text);
+    return vtabi_token_is(token, "select") || vtabi_token_is(token, "with") ||
+           vtabi_token_is(token, "values") || vtabi_token_is(token, "(");
+}
+
+/* Returns true if the parenthesized list at the start of `text` has several elements. */
+static bool is_row_value(struct base_slice text)
+{
+    while (text.len) {
+        const struct base_slice token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, ","))
+            return true;
+        if (vtabi_token_is(token, ")"))
+            break;
+        if (vtabi_token_is(token, "("))
+            (void)skip_parenthesized(&text);
+    }
+    return false;
+}
+
+/* Returns true if `text`, which follows the word IN, is a subquery that contains COLLATE. */
+static bool is_collated_subquery(struct base_slice text)
+{
+    return vtabi_token_is(vtabi_next_token(&text), "(") && starts_subquery(text) &&
+           skip_parenthesized(&text);
+}
+
+/* Returns true if `text`, which follows "(", starts the left operand of a row-value IN that has a
+ * COLLATE clause on either side. */
+static bool is_collated_row_value(struct base_slice text)
+{
+    if (!is_row_value(text))
+        return false;
+    const bool on_left = skip_parenthesized(&text);
+    return vtabi_token_is(vtabi_next_token(&text), "in") && (on_left || is_collated_subquery(text));
+}
+
+static unsigned search_text(const char *sql)
+{
+    unsigned found = 0;
+    if (!sql || !strcasestr(sql, "collate"))
+        return 0;
+    for (struct base_slice text = base_slice_str(sql); text.len;) {
+        const struct base_slice token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, "in") && is_collated_subquery(text))
+            found |= VTABI_COLLATED_SUBQUERY;
+        if (vtabi_token_is(token, "(") && is_collated_row_value(text))
+            found |= VTABI_COLLATED_ROW_VALUE;
+    }
+    return found;
+}
+
+static unsigned search_views_and_triggers(sqlite3 *db, const char *schema)
+{
+    sqlite3_stmt *query = NULL;
+    unsigned found = 0;
+    char *sql = sqlite3_mprintf(
+        "SELECT sql FROM \"%w\".sqlite_master WHERE type = 'view' OR type = 'trigger'", schema);
+    if (sql && sqlite3_prepare_v2(db, sql, -1, &query, NULL) == SQLITE_OK)
+        while (sqlite3_step(query) == SQLITE_ROW)
+            found |= search_text((const char *)sqlite3_column_text(query, 0));
+    sqlite3_finalize(query);
+    sqlite3_free(sql);
+    return found;
+}
+
+/* A database file that the running statements have not locked is not searched: reading it could
+ * wait for a lock or start a snapshot. */
+static unsigned search_schemas(sqlite3 *db)
+{
+    sqlite3_stmt *list = NULL;
+    unsigned found = 0;
+    if (sqlite3_prepare_v2(db, "PRAGMA database_list", -1, &list, NULL) != SQLITE_OK)
+        return 0;
+    while (sqlite3_step(list) == SQLITE_ROW) {
+        const char *schema = (const char *)sqlite3_column_text(list, 1);
+        if (schema &&
+            (strcmp(schema, "temp") == 0 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE))
+            found |= search_views_and_triggers(db, schema);
+    }
+    sqlite3_finalize(list);
+    return found;
+}
+
+unsigned vtabi_find_collated_in(sqlite3 *db, bool in_schema)
+{
+    unsigned found = 0;
+    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
+        found |= search_text(sqlite3_sql(s));
+    return in_schema ? found | search_schemas(db) : found;
+}

@@ -1,0 +1,27 @@
+/* Facts about the running statement that SQLite does not pass to a virtual table.
+ *
+ * SQLite does not say which statement is calling, so these functions read the text of every
+ * statement that is running on the connection. If in doubt they give the answer that costs only
+ * speed or an error, never a wrong result. Call them from a virtual table method. */
+#ifndef VTAB_SQLITE_STATEMENT_H
+#define VTAB_SQLITE_STATEMENT_H
+
+#include <sqlite3ext.h>
+#include <stdbool.h>
+
+/* Returns the number of statements that have been stepped and not yet finished or reset. */
+unsigned vtabi_running_statement_count(sqlite3 *db);
+
+/* Returns true if the only running write is an INSERT of at most one row directly into `table`. */
+bool vtabi_is_single_row_insert(sqlite3 *db, const char *table);
+
+/* IN operators whose collation sqlite3_vtab_collation() reports wrongly. A bit mask. */
+enum {
+    VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */
+    VTABI_COLLATED_ROW_VALUE = 2, /* (a, b) IN (...) with COLLATE on either side */
+};
+/* Returns the kinds of such operators that occur in the running statements. With `in_schema` it
+ * also searches the views and triggers of the databases in use, which costs a query on each. */
+unsigned vtabi_find_collated_in(sqlite3 *db, bool in_schema);
+
+#endif

@@ -1,0 +1,58 @@
+/* Tokenizer for SQL and CQL text (token.h). An unterminated quote or comment ends with the text. */
+#include "vtab/sqlite/token.h"
+
+#include <ctype.h>
+
+bool vtabi_is_word_byte(uint8_t c)
+{
+    return isalnum(c) || c == '_' || c >= 0x80;
+}
+
+static const uint8_t *skip_space_and_comments(const uint8_t *p, const uint8_t *end)
+{
+    while (p < end) {
+        if (isspace(*p)) {
+            p++;
+        } else if (end - p >= 2 && p[0] == '-' && p[1] == '-') {
+            while (p < end && *p != '\n')
+                p++;
+        } else if (end - p >= 2 && p[0] == '/' && p[1] == '*') {
+            const uint8_t *close = memmem(p + 2, (size_t)(end - p - 2), "*/", 2);
+            p = close ? close + 2 : end;
+        } else {
+            break;
+        }
+    }
+    return p;
+}
+
+static const uint8_t *skip_token(const uint8_t *p, const uint8_t *end)
+{
+    if (*p == '\'' || *p == '"' || *p == '`' || *p == '[') {
+        const uint8_t quote = *p == '[' ? ']' : *p;
+        for (p++; p < end && (*p != quote || (p + 1 < end && p[1] == quote));)
+            p += *p == quote ? 2 : 1;
+        return p < end ? p + 1 : end;
+    }
+    if (!vtabi_is_word_byte(*p))
+        return p + 1;
+    while (p < end && vtabi_is_word_byte(*p))
+        p++;
+    return p;
+}
+
+struct base_slice vtabi_next_token(struct base_slice *text)
+{
+    if (text->len == 0)
+        return *text;
+    const uint8_t *end = text->data + text->len;
+    const uint8_t *from = skip_space_and_comments(text->data, end);
+    const uint8_t *to = from < end ? skip_token(from, end) : end;
+    *text = base_slice(to, (size_t)(end - to));
+    return base_slice(from, (size_t)(to - from));
+}
+
+bool vtabi_token_is(struct base_slice token, const char *word)
+{
+    return base_slice_equal_nocase(token, base_slice_str(word));
+}

@@ -1,0 +1,16 @@
+/* A minimal tokenizer for SQL and CQL text. It recognizes words, quoted strings and identifiers,
+ * and comments. Every other character is a token of its own. */
+#ifndef VTAB_SQLITE_TOKEN_H
+#define VTAB_SQLITE_TOKEN_H
+
+#include "base/bytes.h"
+
+/* Returns true if the byte can be part of an unquoted word. */
+bool vtabi_is_word_byte(uint8_t c);
+/* Returns the next token and advances *text past it. The token points into the text and includes
+ * its quotes. It is empty at the end of the text. */
+struct base_slice vtabi_next_token(struct base_slice *text);
+/* Returns true if the token equals `word`, ignoring ASCII case. */
+bool vtabi_token_is(struct base_slice token, const char *word);
+
+#endif
