@@ -55,7 +55,7 @@ class Shared(Standalone):
 
     def close(self):
         if self.process:
-            self.process.kill()
+            self.process.terminate()
             self.process.wait()
 
 

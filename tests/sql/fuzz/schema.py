@@ -221,6 +221,8 @@ class Schema:
         regular = []
         for column in partners:
             declaration = self.rng.choice(LOCAL_DECLARATIONS) if self.rng.random() < 0.65 else column.type.affinity
+            if declaration == "REAL" and column.type.name == "decimal":
+                declaration = "NUMERIC"  # Copying 1.0 back would store a second decimal that equals 1.
             regular.append(Column(f"k{len(regular)}", column.type, column.values, declaration))
         table = Table(name, LOCAL, [Column("id", INT, MANY_KEYS, "INTEGER PRIMARY KEY")], [], regular)
         columns = ", ".join(f"{column.name} {column.declaration}".strip() for column in table.columns)

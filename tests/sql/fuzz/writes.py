@@ -98,7 +98,7 @@ class WriteBuilder(QueryBuilder):
         table, name, chance = source.table, source.prefix + column.name, self.random()
         if table.kind == COUNTERS:  # Assigning NULL would delete the counter, which must not be used afterwards.
             return f"coalesce({name}, 0) + {self.emit(lambda: self.pick(column.values))}"
-        if column.static or chance < 0.6:
+        if chance < 0.6:
             return self.value(table, column, 0.03)
         if chance < 0.8 and column.type.name in SMALL_INTEGERS:  # This can overflow in any row.
             return convert(column, f"{name} {self.pick(['+ 1', '- 1', '* 2', '/ 2.0'])}")
@@ -110,7 +110,10 @@ class WriteBuilder(QueryBuilder):
         """Returns assignments to regular columns and the terms that they require."""
         table = source.table
         columns = self.pick_some(table.regular, 2)
-        assignments = [f"{column.name} = {self.new_value(source, column)}" for column in columns]
+        if any(column.static for column in columns):  # One row's assignment changes what the next row reads.
+            assignments = [f"{column.name} = {self.value(table, column, 0.03)}" for column in columns]
+        else:
+            assignments = [f"{column.name} = {self.new_value(source, column)}" for column in columns]
         # The row that stands for a partition with only a static value has no other columns to assign.
         if table.kind == STATIC and not all(column.static for column in columns):
             return assignments, [f"{source.prefix}{table.clustering[0].name} IS NOT NULL"]
