@@ -125,6 +125,11 @@ class Schema:
             f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication}",
             f"CREATE TYPE {KEYSPACE}.place (room text, floor int)")]
 
+        # A connection that enables prefetching accepts that parts of a query are evaluated twice.
+        self.prefetches = rng.random() < 0.5
+        if self.prefetches:
+            self.steps.append(Step(SESSION, ringlet_only("SELECT ringlet_join_prefetch(1)")))
+
         first = self.add_table(PLAIN)
         self.add_table(PLAIN, like=first)
         self.add_table(PLAIN, partition=[Column("p", INT, MANY_KEYS)])
