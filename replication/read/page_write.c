@@ -298,10 +298,11 @@ static int enter(struct repl_page_writer *w, const struct base_partition *from,
     }
     if (rc != BASE_OK)
         return base_err_set(err, rc, "a page: a static row: %s", base_err_words(rc));
-    /* Its deletion is in each page of it: another replica may have rows that it covers. The static
-     * row was in the first one. */
-    bool alone =
-        !base_deletion_is_none(part->deletion) || (part->static_row.len && w->partition_rows == 0);
+    /* Its deletion is in each page of it: another replica may have rows that it covers. So is its
+     * static row, while more rows are wanted: each page may come from other replicas, and the one
+     * with the newest static row may have none of the remaining rows. */
+    bool wants_rows = w->partition_rows == 0 || w->partition_rows < w->limits.partition_rows_max;
+    bool alone = !base_deletion_is_none(part->deletion) || (part->static_row.len && wants_rows);
     if (!alone)
         return BASE_OK; /* it takes an item to be a partition */
     rc = make_room(w, part, 0, 0, err);

@@ -118,13 +118,13 @@ END_TEST
 
 /* Conditions that indexes serve go to the replicas, whose contents differ: what comes must be what
  * the merged rows say. */
-START_TEST(a_quorum_reads_by_index_what_a_quorum_has)
+static void check_reads_by_index(uint64_t seed, unsigned rounds)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 23);
+    struct rng rng = rng_seeded(seed ^ 23);
     struct base_buf text;
     base_buf_init(&text, 1 << 20);
     unsigned mismatches = 0, by_index = 0, by_places = 0, found = 0;
-    for (unsigned round = 0; round < test_rounds(600); round++) {
+    for (unsigned round = 0; round < rounds; round++) {
         struct rw_options options = {.nodes = 3 + below(&rng, 3),
                                      .rf = 1 + below(&rng, 3),
                                      .indexed = true,
@@ -173,6 +173,56 @@ START_TEST(a_quorum_reads_by_index_what_a_quorum_has)
     ck_assert_uint_gt(mismatches, scale_rounds(10));
     ck_assert_uint_gt(found, scale_rounds(100));
     base_buf_fini(&text);
+}
+
+START_TEST(a_quorum_reads_by_index_what_a_quorum_has)
+{
+    check_reads_by_index(test_seed(), test_rounds(600));
+}
+END_TEST
+
+/* Round 55 lost a row: only a replica without further rows had the indexed static value. */
+START_TEST(seed_31822_finds_rows_by_static_index)
+{
+    check_reads_by_index(31822, 600);
+}
+END_TEST
+
+static void replace_second_replica(void)
+{
+    rw_alive(&world, 2, true);
+    rw_alive(&world, 1, false);
+}
+
+/* The static value is on replicas 0 and 1, and the last row on replicas 1 and 2. The second page
+ * comes from replicas 0 and 2, neither of which has both. */
+START_TEST(later_pages_carry_the_static_row)
+{
+    struct rw_options options = {
+        .nodes = 3, .rf = 3, .indexed = true, .speculative_retry = "NONE", .page_size_bytes = 1};
+    struct base_filter filter = {.column = 3, .operand = BASE_SLICE_LIT("s")};
+    struct base_buf row, mutation;
+    struct rw_result r;
+    rw_init(&world, &options, 1);
+    base_buf_init(&row, 256);
+    base_buf_init(&mutation, 256);
+    row_parse("3=s@5", &row);
+    ck_assert_int_eq(base_mutation_put(&mutation, lib_table_id, lib_pkey(0), BASE_DELETION_NONE,
+                                       base_buf_view(&row), NULL, 0, NULL, 0),
+                     BASE_OK);
+    rw_put(&world, 1 | 2, base_buf_view(&mutation));
+    rw_put_row(&world, 1 | 2 | 4, 0, 0, "live@3");
+    rw_put_row(&world, 2 | 4, 0, 1, "live@3");
+    struct base_read cmd = rw_command(&world, LIB_PARTITIONS);
+    cmd.filters = &filter;
+    cmd.filter_count = 1;
+    rw_alive(&world, 2, false);
+    world.between_pages = replace_second_replica;
+    rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 1, &r);
+    rw_expect_text(&r, "0/a [3=s@5] live@3\n0/b [3=s@5] live@3\n");
+    rw_fini(&world);
+    base_buf_fini(&row);
+    base_buf_fini(&mutation);
 }
 END_TEST
 
@@ -255,6 +305,8 @@ int main(void)
     tcase_set_timeout(tc, 300);
     tcase_add_test(tc, a_quorum_reads_what_a_quorum_has);
     tcase_add_test(tc, a_quorum_reads_by_index_what_a_quorum_has);
+    tcase_add_test(tc, seed_31822_finds_rows_by_static_index);
+    tcase_add_test(tc, later_pages_carry_the_static_row);
     tcase_add_test(tc, a_repair_makes_replicas_equal);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
