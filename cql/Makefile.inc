@@ -15,6 +15,7 @@ libcql_la_SOURCES = \
 	cql/ddl/analyze_table.c \
 	cql/ddl/analyze_type.c \
 	cql/ddl/analyze_view.c \
+	cql/ddl/analyze_view_where.c \
 	cql/ddl/compaction_options.c \
 	cql/ddl/ddl.h \
 	cql/ddl/ddl_private.h \

@@ -228,7 +228,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .out = lsmi_sstable_params(table, desc, path),
         .inputs = c->inputs,
         .input_count = c->input_count,
-        .now_s = now_s,
+        .now_s = desc->keep_expired_cells ? now_s - desc->gc_grace_s : now_s,
         .gc_before_s = lsmi_gc_before(table, desc->gc_grace_s, now_s),
         .overlap_ts = overlap_ts,
         .ctx = table,

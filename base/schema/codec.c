@@ -11,7 +11,13 @@
 /* How much is said of tables. The forms that say more are written only where there is more to say,
  * a table that has, or had, an index, or a materialized view: older programs read the rest. A
  * snapshot's version is its form; a change's is twice that, one less if nobody proposed it. */
-enum form { FORM_PLAIN = 1, FORM_INDEXED = 2, FORM_VIEWS = 3 };
+enum form {
+    FORM_PLAIN = 1,
+    FORM_INDEXED = 2,
+    FORM_VIEWS = 3,
+    FORM_VIEW_CONDITIONS = 4, /* base_view_has_extended_conditions */
+    FORM_LATEST = FORM_VIEW_CONDITIONS,
+};
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02 };
 enum { COLUMN_DESCENDING = 0x01 };
@@ -155,11 +161,13 @@ static void put_indexes(struct writer *w, const struct base_table *table)
 
 static enum form form_of(const struct base_table *table)
 {
-    return table->view ? FORM_VIEWS : had_index(table) ? FORM_INDEXED : FORM_PLAIN;
+    if (table->view)
+        return base_view_has_extended_conditions(table->view) ? FORM_VIEW_CONDITIONS : FORM_VIEWS;
+    return had_index(table) ? FORM_INDEXED : FORM_PLAIN;
 }
 
 /* 0: it is no view. */
-static void put_view(struct writer *w, const struct base_view *view)
+static void put_view(struct writer *w, const struct base_view *view, enum form form)
 {
     put_u8(w, view != NULL);
     if (!view)
@@ -169,6 +177,8 @@ static void put_view(struct writer *w, const struct base_view *view)
     put_varint(w, view->condition_count);
     for (size_t i = 0; i < view->condition_count; i++) {
         put_varint(w, view->conditions[i].column);
+        if (form >= FORM_VIEW_CONDITIONS)
+            put_varint(w, view->conditions[i].more_columns);
         put_u8(w, view->conditions[i].test);
         put_bytes(w, view->conditions[i].value);
     }
@@ -203,7 +213,7 @@ static void put_table(struct writer *w, const struct base_table *table, enum for
     if (form >= FORM_INDEXED)
         put_indexes(w, table);
     if (form >= FORM_VIEWS)
-        put_view(w, table->view);
+        put_view(w, table->view, form);
 }
 
 static uint8_t keyspace_flags(const struct base_keyspace *ks)
@@ -568,10 +578,12 @@ static const struct base_view *get_view(struct decoder *d)
     struct base_view_condition *conditions =
         get_array(d, 3, sizeof *conditions, &view->condition_count);
     for (size_t i = 0; i < view->condition_count && d->rc == BASE_OK; i++) {
+        bool extended = d->form >= FORM_VIEW_CONDITIONS;
         conditions[i].column = get_u32(d);
+        conditions[i].more_columns = extended ? get_u32(d) : 0;
         conditions[i].test = (enum base_view_test)get_u8(d);
         conditions[i].value = get_bytes(d);
-        if (conditions[i].test > BASE_VIEW_IN)
+        if (conditions[i].test > (extended ? BASE_VIEW_CONTAINS_KEY : BASE_VIEW_IN))
             fail(d, BASE_E_CORRUPT);
     }
     view->conditions = conditions;
@@ -680,10 +692,10 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     struct decoder d = {.in = base_reader(bytes), .arena = arena};
     *out = (struct base_change){0};
     uint8_t version = get_u8(&d);
-    if (d.rc == BASE_OK && (version == 0 || version > 2 * FORM_VIEWS))
+    if (d.rc == BASE_OK && (version == 0 || version > 2 * FORM_LATEST))
         return base_err_set(err, BASE_E_VERSION,
                             "schema change: version %u, this program knows 1 to %d",
-                            (unsigned)version, 2 * FORM_VIEWS);
+                            (unsigned)version, 2 * FORM_LATEST);
     d.form = (enum form)((version + 1) / 2);
     struct base_change c = {0};
     if (version && version % 2 == 0) {
@@ -748,9 +760,9 @@ int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct
     *out = NULL;
     int rc;
     uint8_t version = get_u8(&d);
-    if (d.rc == BASE_OK && (version < FORM_PLAIN || version > FORM_VIEWS)) {
+    if (d.rc == BASE_OK && (version < FORM_PLAIN || version > FORM_LATEST)) {
         rc = base_err_set(err, BASE_E_VERSION, "schema: version %u, this program knows %d to %d",
-                          (unsigned)version, FORM_PLAIN, FORM_VIEWS);
+                          (unsigned)version, FORM_PLAIN, FORM_LATEST);
         goto out;
     }
     d.form = (enum form)version;

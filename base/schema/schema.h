@@ -155,11 +155,19 @@ enum base_view_test {
     BASE_VIEW_GT,
     BASE_VIEW_GE,
     BASE_VIEW_IN,
+    BASE_VIEW_CONTAINS,     /* an element of a frozen list or set, or a value of a frozen map */
+    BASE_VIEW_CONTAINS_KEY, /* a key of a frozen map */
 };
+/* One relation of a view's WHERE clause. */
 struct base_view_condition {
     uint32_t column; /* its id */
+    /* A multi-column relation such as (c, d) > (1, 2) also covers this many of the base table's
+     * clustering columns after `column`. Only <, <=, >, >= and IN can have more than 0. */
+    uint32_t more_columns;
     enum base_view_test test;
-    struct base_slice value; /* serialized; IN: any number of them, each as varint length, bytes */
+    /* One serialized value. For IN and for multi-column relations it is a sequence of values, each
+     * as varint length and bytes: one value per column, repeated for every alternative of IN. */
+    struct base_slice value;
 };
 struct base_view {
     struct base_uuid table_id;                    /* whose rows it shows */
@@ -167,6 +175,9 @@ struct base_view {
     const struct base_view_condition *conditions; /* as they were written */
     size_t condition_count;
 };
+/* Returns whether the view has a multi-column or CONTAINS relation. Such a view needs a newer
+ * schema format, which a cluster may use only after all of its members have been upgraded. */
+bool base_view_has_extended_conditions(const struct base_view *view);
 
 struct base_table {
     struct base_uuid id;

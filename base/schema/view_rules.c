@@ -38,6 +38,47 @@ int basei_view_copy(struct base_arena *arena, const struct base_view *from,
     return BASE_OK;
 }
 
+static bool is_containment(const struct base_view_condition *condition)
+{
+    return condition->test == BASE_VIEW_CONTAINS || condition->test == BASE_VIEW_CONTAINS_KEY;
+}
+
+bool base_view_has_extended_conditions(const struct base_view *view)
+{
+    for (size_t i = 0; i < view->condition_count; i++)
+        if (view->conditions[i].more_columns || is_containment(&view->conditions[i]))
+            return true;
+    return false;
+}
+
+static bool is_valid_containment(const struct base_view_condition *condition,
+                                 const struct base_column *column)
+{
+    const struct base_type *type = column->type;
+    bool is_map = type->kind == BASE_TYPE_MAP, of_keys = condition->test == BASE_VIEW_CONTAINS_KEY;
+    return base_column_is_key(column) && !condition->more_columns &&
+           (of_keys ? is_map : base_type_is_collection(type)) &&
+           base_value_validate(type->params[is_map && !of_keys ? 1 : 0], condition->value, NULL) ==
+               BASE_OK;
+}
+
+static bool is_valid_multi_column(const struct base_view_condition *condition,
+                                  const struct base_table *table, const struct base_column *first)
+{
+    size_t width = 1 + (size_t)condition->more_columns, count = 0;
+    if (first->kind != BASE_COLUMN_CLUSTERING ||
+        condition->more_columns >= table->clustering_count - first->position ||
+        condition->test == BASE_VIEW_NOT_NULL || condition->test == BASE_VIEW_EQ)
+        return false;
+    for (struct base_reader in = base_reader(condition->value); base_reader_left(&in); count++) {
+        struct base_slice value;
+        if (!base_get_bytes(&in, &value) ||
+            base_value_validate(first[count % width].type, value, NULL) != BASE_OK)
+            return false;
+    }
+    return condition->test == BASE_VIEW_IN ? count % width == 0 : count == width;
+}
+
 /* What is wrong with it, or NULL. */
 static const char *fault_of(const struct base_table *view, const struct base_table *table)
 {
@@ -57,9 +98,15 @@ static const char *fault_of(const struct base_table *view, const struct base_tab
     }
     if (own != table->partition_key_count + table->clustering_count || keys > own + 1)
         return "its key is its table's, and one column more at most";
-    for (size_t i = 0; i < view->view->condition_count; i++)
-        if (!base_table_column_by_id(table, view->view->conditions[i].column))
+    for (size_t i = 0; i < view->view->condition_count; i++) {
+        const struct base_view_condition *condition = &view->view->conditions[i];
+        const struct base_column *column = base_table_column_by_id(table, condition->column);
+        if (!column)
             return "a condition is about no column";
+        if ((is_containment(condition) && !is_valid_containment(condition, column)) ||
+            (condition->more_columns && !is_valid_multi_column(condition, table, column)))
+            return "a condition does not match the columns that it restricts";
+    }
     return NULL;
 }
 

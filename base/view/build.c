@@ -2,7 +2,7 @@
  * partition, then with the next one. */
 #include "base/row/read.h"
 #include "base/type/key.h"
-#include "base/view/view.h"
+#include "base/view/view_private.h"
 
 /* Of one read, and partitions without any: they may all be none of the view's. */
 #define ROWS_MAX 4096u
@@ -17,6 +17,7 @@ void base_view_scan_fini(struct base_view_scan *scan)
 int base_view_scan_next(struct base_view_scan *scan, int64_t after, int64_t upto,
                         struct base_read *cmd)
 {
+    cmd->now_s = BASEI_VIEW_READ_TIME_S;
     cmd->slices = base_slices_all;
     if (scan->ckey.len) { /* behind the row */
         scan->ckey.data[scan->ckey.len - 1] = BASE_KEY_AFTER;

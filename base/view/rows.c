@@ -102,53 +102,6 @@ static int read_keys(struct change *c)
     return rc == BASE_OK ? read_clustering(c, row, c->keys + table->partition_key_count) : rc;
 }
 
-static bool condition_holds(const struct base_view_condition *condition,
-                            const struct base_type *type, struct base_slice value)
-{
-    struct base_reader in = base_reader(condition->value);
-    struct base_slice one;
-    if (condition->test == BASE_VIEW_IN) {
-        while (base_reader_left(&in) && base_get_bytes(&in, &one))
-            if (base_value_compare(type, value, one) == 0)
-                return true;
-        return false;
-    }
-    int order = condition->test == BASE_VIEW_NOT_NULL
-                    ? 0
-                    : base_value_compare(type, value, condition->value);
-    switch (condition->test) {
-    case BASE_VIEW_NOT_NULL:
-    case BASE_VIEW_IN:
-        break;
-    case BASE_VIEW_EQ:
-        return order == 0;
-    case BASE_VIEW_LT:
-        return order < 0;
-    case BASE_VIEW_LE:
-        return order <= 0;
-    case BASE_VIEW_GT:
-        return order > 0;
-    case BASE_VIEW_GE:
-        return order >= 0;
-    }
-    return true;
-}
-
-/* Conditions are about the table's key (cql/ddl/analyze_view.c). */
-static bool conditions_hold(const struct change *c)
-{
-    const struct base_view *view = c->view->view;
-    for (size_t i = 0; i < view->condition_count; i++) {
-        const struct base_column *column =
-            base_table_column_by_id(c->w->table, view->conditions[i].column);
-        size_t at = (size_t)(column - c->w->table->columns);
-        if (at < c->w->table->partition_key_count + c->w->table->clustering_count &&
-            !condition_holds(&view->conditions[i], column->type, c->keys[at]))
-            return false;
-    }
-    return true;
-}
-
 static struct base_slice key_value(const struct change *c, const struct base_column *column,
                                    struct base_slice moving)
 {
@@ -195,7 +148,8 @@ static int find_place(struct change *c, struct base_slice moving, struct place *
 {
     const struct base_table *view = c->view;
     struct base_buf pk, pkey;
-    *out = (struct place){.there = conditions_hold(c) && is_writable(c, moving)};
+    *out = (struct place){.there = basei_view_selects_row(view->view, c->w->table, c->keys) &&
+                                   is_writable(c, moving)};
     if (!out->there)
         return BASE_OK;
     struct base_slice *values =

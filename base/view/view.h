@@ -30,10 +30,16 @@ struct base_view_partition {
 BASE_MUST int base_view_partitions(const struct base_schema *schema, struct base_slice group,
                                    struct base_arena *arena, struct base_view_partition **out);
 
-/* The places of a partition that have to be read before `mutations`, which are all of that
- * partition, encoded. In the arena. CORRUPT, NOMEM. */
-BASE_MUST int base_view_slices(struct base_arena *arena, struct base_slice mutations,
-                               struct base_slices *out);
+/* Sets the table, partition, slices and time of `cmd` to the read that must precede the
+ * partition's mutations. The slices are allocated in the arena. Returns CORRUPT or NOMEM on
+ * failure.
+ *
+ * The time is 0, so that the read returns expired cells as they are stored. The store merges cells
+ * before it applies expiry; if the read turned an expired cell into a tombstone first, the views
+ * would resolve a tie on the timestamp differently from their base table. */
+BASE_MUST int base_view_prepare_read(struct base_arena *arena,
+                                     const struct base_view_partition *partition,
+                                     struct base_read *cmd);
 
 struct base_view_writer {
     const struct base_table *table; /* of a snapshot */
@@ -42,9 +48,9 @@ struct base_view_writer {
     struct base_buf *out; /* mutations of views are appended */
     size_t count;         /* of them */
 };
-/* What `mutations`, of one partition, change in the views. `before`: that partition's
- * base_view_slices as they are without them, in ascending order, with tombstones. CORRUPT, NOMEM,
- * LIMIT past out's own. */
+/* What `mutations`, of one partition, change in the views. `before` is the result of the read from
+ * base_view_prepare_read, made before they are applied, in ascending order, with tombstones.
+ * CORRUPT, NOMEM, LIMIT past out's own. */
 BASE_MUST int base_view_update(struct base_view_writer *w, struct base_slice mutations,
                                struct base_source *before, struct base_err *err);
 /* What a row that is there is in the views. covering: the deletion at its place, or none. */
@@ -63,8 +69,8 @@ struct base_view_scan {
 };
 /* Zero at first. */
 void base_view_scan_fini(struct base_view_scan *scan);
-/* What to read next, of tokens (after, upto]: into cmd, which has the table's id and a time;
- * borrowed from the scan until the next call. NOMEM. */
+/* What to read next, of tokens (after, upto]: into cmd, which has the table's id; borrowed from
+ * the scan until the next call. The time is set as by base_view_prepare_read. NOMEM. */
 BASE_MUST int base_view_scan_next(struct base_view_scan *scan, int64_t after, int64_t upto,
                                   struct base_read *cmd);
 /* Rows of that read, with tombstones, until `out` has so many bytes or the source is through. *end:

@@ -5,6 +5,16 @@
 
 #include "base/view/view.h"
 
+struct base_view;
+
+/* The time at which base tables are read for their views: nothing has expired yet. */
+#define BASEI_VIEW_READ_TIME_S 0
+
+/* Returns whether a row of `table` satisfies the WHERE clause of `view`. `keys` holds the row's
+ * partition key and clustering values in the order of the table's columns. */
+bool basei_view_selects_row(const struct base_view *view, const struct base_table *table,
+                            const struct base_slice *keys);
+
 /* A row that changes. */
 struct basei_view_change {
     struct base_slice pkey, ckey;

@@ -6,6 +6,7 @@
  * partition. */
 #include "base/checksum.h"
 #include "base/row/mutation.h"
+#include "base/row/read.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
 #include "base/view/view.h"
@@ -126,7 +127,8 @@ static int compare_ranges(const void *a, const void *b)
                               ((const struct base_range *)b)->lo);
 }
 
-int base_view_slices(struct base_arena *arena, struct base_slice mutations, struct base_slices *out)
+static int find_slices(struct base_arena *arena, struct base_slice mutations,
+                       struct base_slices *out)
 {
     struct written w = {0};
     size_t count = 0, n = 0;
@@ -156,6 +158,15 @@ int base_view_slices(struct base_arena *arena, struct base_slice mutations, stru
     }
     base_arena_fini(&w.arena);
     return rc;
+}
+
+int base_view_prepare_read(struct base_arena *arena, const struct base_view_partition *partition,
+                           struct base_read *cmd)
+{
+    cmd->table_id = partition->table->id;
+    cmd->pkey = partition->pkey;
+    cmd->now_s = BASEI_VIEW_READ_TIME_S;
+    return find_slices(arena, base_buf_view(&partition->mutations), &cmd->slices);
 }
 
 /* The walk. */

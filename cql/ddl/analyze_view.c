@@ -5,7 +5,6 @@
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/exec.h"
-#include "cql/expr/expr.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
@@ -14,7 +13,6 @@ struct draft {
     struct base_view view;
     const struct base_table *from;
     struct base_column *columns; /* as many as `from` has at most */
-    struct base_view_condition *conditions;
 };
 
 /* "a, b": appended to what there is. */
@@ -125,7 +123,8 @@ static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct c
         *to = *column;
         to->kind = kind;
         to->position = (uint32_t)(*count)++;
-        to->descending = false;
+        /* A clustering column keeps the base table's order unless CLUSTERING ORDER BY is given. */
+        to->descending = kind == BASE_COLUMN_CLUSTERING && column->descending;
     }
     return BASE_OK;
 }
@@ -177,136 +176,33 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
 
 /* WHERE. */
 
-static int no_call(struct cqli_scope *scope, const struct cql_term *term,
-                   const struct cqli_receiver *receiver, const struct cqli_expr **out)
+static bool is_restricted(const struct draft *draft, const struct base_column *column)
 {
-    (void)scope, (void)term, (void)receiver, (void)out;
-    return BASE_E_INVALID;
-}
-
-static int no_sum(struct cqli_prepare *p, char op, const struct cqli_expr *a,
-                  const struct cqli_expr *b, const struct cqli_expr **out)
-{
-    (void)p, (void)op, (void)a, (void)b, (void)out;
-    return BASE_E_INVALID;
-}
-
-static bool takes_nothing(const struct cql_term *term)
-{
-    (void)term;
-    return false;
-}
-
-/* A literal, as the column has it. */
-static int value_of(struct cqli_analysis *a, const struct base_column *column,
-                    const struct cql_term *term, struct base_slice *out)
-{
-    static const struct cqli_calls calls = {no_call, takes_nothing, no_sum};
-    struct cqli_prepare p = {.arena = a->arena,
-                             .statement = a->statement,
-                             .context = a->context,
-                             .calls = &calls,
-                             .err = a->err};
-    struct cqli_eval eval = {.arena = a->arena, .now_us = a->context->now_us, .err = a->err};
-    struct cqli_expr *expr;
-    struct cql_value value = {0};
-    if (term->kind == CQL_TERM_CALL)
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "Functions are not allowed in a materialized view's WHERE (got %.*s)",
-                            BASE_SLICE_ARG(term->source));
-    int rc = cqli_expr_prepare(&p, term, column->name, column->type, &expr);
-    if (rc == BASE_OK)
-        rc = cqli_expr_eval(expr, &eval, &value);
-    if (rc == BASE_OK && value.state != CQL_VALUE_SET)
-        rc = base_err_set(a->err, BASE_E_INVALID, "Invalid null value in condition for column %.*s",
-                          BASE_SLICE_ARG(column->name));
-    return rc == BASE_OK && base_arena_copy(a->arena, value.bytes, out) != BASE_OK
-               ? cqli_no_memory(a)
-               : rc;
-}
-
-static int values_of(struct cqli_analysis *a, const struct base_column *column,
-                     const struct cql_term *list, struct base_slice *out)
-{
-    struct base_buf bytes;
-    int rc = BASE_OK;
-    base_buf_init_in_arena(&bytes, a->arena, 1 << 24);
-    for (const struct cql_term *term = list->items; rc == BASE_OK && term; term = term->next) {
-        struct base_slice value;
-        rc = value_of(a, column, term, &value);
-        if (rc == BASE_OK && base_buf_put_bytes(&bytes, value) != BASE_OK)
-            rc = cqli_no_memory(a);
+    const struct base_column *own = base_table_column_by_id(draft->from, column->id);
+    for (size_t i = 0; i < draft->view.condition_count; i++) {
+        const struct base_view_condition *condition = &draft->view.conditions[i];
+        const struct base_column *first = base_table_column_by_id(draft->from, condition->column);
+        if (own >= first && own <= first + condition->more_columns)
+            return true;
     }
-    *out = base_buf_view(&bytes);
-    return rc;
-}
-
-static int put_condition(struct cqli_analysis *a, struct draft *draft,
-                         const struct cql_relation *relation)
-{
-    static const uint8_t tests[] = {
-        [CQL_OP_EQ] = BASE_VIEW_EQ, [CQL_OP_LT] = BASE_VIEW_LT, [CQL_OP_LE] = BASE_VIEW_LE,
-        [CQL_OP_GT] = BASE_VIEW_GT, [CQL_OP_GE] = BASE_VIEW_GE, [CQL_OP_IN] = BASE_VIEW_IN};
-    const struct base_column *column = base_table_column(draft->from, relation->columns->name);
-    struct base_view_condition *out = &draft->conditions[draft->view.condition_count];
-    if (!column)
-        return base_err_set(a->err, BASE_E_INVALID, "Undefined column name %.*s in table %.*s.%.*s",
-                            BASE_SLICE_ARG(relation->columns->name),
-                            BASE_SLICE_ARG(draft->from->keyspace),
-                            BASE_SLICE_ARG(draft->from->name));
-    draft->view.condition_count++;
-    *out = (struct base_view_condition){.column = column->id, .test = BASE_VIEW_NOT_NULL};
-    if (relation->op == CQL_OP_IS_NOT_NULL)
-        return BASE_OK;
-    if (relation->left != CQL_LEFT_COLUMN || relation->op >= BASE_COUNT(tests) ||
-        !tests[relation->op] ||
-        (relation->op == CQL_OP_IN && relation->value->kind != CQL_TERM_TUPLE))
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "A materialized view's WHERE compares one column with =, <, <=, >, >= or "
-            "IN (…): the condition on %.*s does not",
-            BASE_SLICE_ARG(column->name));
-    if (!base_column_is_key(column))
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "Non-primary key columns can only be restricted with 'IS NOT NULL' "
-                            "(got: %.*s restricted illegally)",
-                            BASE_SLICE_ARG(column->name));
-    out->test = (enum base_view_test)tests[relation->op];
-    return relation->op == CQL_OP_IN ? values_of(a, column, relation->value, &out->value)
-                                     : value_of(a, column, relation->value, &out->value);
+    return false;
 }
 
 static int put_conditions(struct cqli_analysis *a, struct draft *draft)
 {
     char missing[512] = "";
-    size_t count = 0;
-    int rc = BASE_OK;
-    for (const struct cql_relation *i = a->statement->where; i; i = i->next)
-        count++;
-    draft->conditions = base_arena_zalloc(a->arena, (count + 1) * sizeof *draft->conditions);
-    if (!draft->conditions)
-        return cqli_no_memory(a);
-    if (a->statement->bind_count) /* who prepares it has said so */
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "Bind variables are not allowed in CREATE MATERIALIZED VIEW statements");
-    for (const struct cql_relation *i = a->statement->where; rc == BASE_OK && i; i = i->next)
-        rc = put_condition(a, draft, i);
-    for (size_t i = 0; i < draft->table.partition_key_count + draft->table.clustering_count; i++) {
-        size_t k = 0;
-        while (k < draft->view.condition_count &&
-               draft->conditions[k].column != draft->columns[i].id)
-            k++;
-        if (k == draft->view.condition_count)
+    int rc = cqli_analyze_view_where(a, draft->from, &draft->view);
+    if (rc != BASE_OK)
+        return rc;
+    for (size_t i = 0; i < draft->table.partition_key_count + draft->table.clustering_count; i++)
+        if (!is_restricted(draft, &draft->columns[i]))
             list_name(missing, sizeof missing, draft->columns[i].name);
-    }
-    draft->view.conditions = draft->conditions;
-    return rc == BASE_OK && missing[0]
+    return missing[0]
                ? base_err_set(
                      a->err, BASE_E_INVALID,
                      "Primary key columns %s must be restricted with 'IS NOT NULL' or otherwise",
                      missing)
-               : rc;
+               : BASE_OK;
 }
 
 /* The statements. */

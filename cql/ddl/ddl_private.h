@@ -41,6 +41,11 @@ int cqli_analyze_type(struct cqli_analysis *a);
 int cqli_analyze_table(struct cqli_analysis *a);
 int cqli_analyze_index(struct cqli_analysis *a);
 int cqli_analyze_view(struct cqli_analysis *a);
+/* Validates the WHERE clause of CREATE MATERIALIZED VIEW on `table` and sets the conditions of
+ * `view`, which are allocated in the arena. Returns INVALID, NOMEM, or the error of a function that
+ * the clause calls. */
+BASE_MUST int cqli_analyze_view_where(struct cqli_analysis *a, const struct base_table *table,
+                                      struct base_view *view);
 
 /* Apply WITH's properties over *options (the defaults, or the table's). `id` (may be NULL) takes
  * ID. */

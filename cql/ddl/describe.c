@@ -376,14 +376,35 @@ static void put_literal(struct writer *w, const struct base_type *type, struct b
     struct base_buf text;
     if (w->rc != BASE_OK)
         return;
+    bool is_scalar = base_type_scalar(type->kind);
+    if (value.len == 0 && is_scalar && type->kind != BASE_TYPE_TEXT &&
+        type->kind != BASE_TYPE_ASCII && type->kind != BASE_TYPE_BLOB) {
+        put_text(w, "blob_as_"); /* The empty value of other types has no literal. */
+        w->rc = w->rc == BASE_OK ? base_type_print(type, w->out) : w->rc;
+        put_text(w, "(0x)");
+        return;
+    }
     base_buf_init(&text, w->out->len_max);
     w->rc = base_value_to_text(type, value, &text, NULL);
-    if (base_type_scalar(type->kind) &&
-        base_type_traits[type->kind]->literals & BASE_LITERAL_STRING)
+    if (is_scalar && base_type_traits[type->kind]->literals & BASE_LITERAL_STRING)
         put_string(w, base_buf_view(&text));
     else
         put(w, base_buf_view(&text));
     base_buf_fini(&text);
+}
+
+/* Writes the sequence of values of an IN or multi-column relation on `width` columns. */
+static void put_operands(struct writer *w, const struct base_column *columns, size_t width,
+                         struct base_slice operands)
+{
+    struct base_reader in = base_reader(operands);
+    struct base_slice value;
+    for (size_t i = 0; base_reader_left(&in) && base_get_bytes(&in, &value); i++) {
+        put_text(w, i ? ", " : "");
+        put_text(w, width > 1 && i % width == 0 ? "(" : "");
+        put_literal(w, columns[i % width].type, value);
+        put_text(w, width > 1 && i % width == width - 1 ? ")" : "");
+    }
 }
 
 static void put_condition(struct writer *w, const struct base_table *table,
@@ -395,21 +416,25 @@ static void put_condition(struct writer *w, const struct base_table *table,
                                         [BASE_VIEW_LE] = " <= ",
                                         [BASE_VIEW_GT] = " > ",
                                         [BASE_VIEW_GE] = " >= ",
-                                        [BASE_VIEW_IN] = " IN ("};
+                                        [BASE_VIEW_IN] = " IN (",
+                                        [BASE_VIEW_CONTAINS] = " CONTAINS ",
+                                        [BASE_VIEW_CONTAINS_KEY] = " CONTAINS KEY "};
     const struct base_column *column = base_table_column_by_id(table, c->column);
     BASE_ASSERT(column); /* the schema's rule */
-    put_name(w, column->name);
+    const struct base_type *type = column->type;
+    size_t width = 1 + (size_t)c->more_columns;
+    put_text(w, width > 1 ? "(" : "");
+    put_names(w, column, width);
+    put_text(w, width > 1 ? ")" : "");
     put_text(w, tests[c->test]);
-    if (c->test != BASE_VIEW_IN && c->test != BASE_VIEW_NOT_NULL)
-        put_literal(w, column->type, c->value);
-    struct base_reader in = base_reader(c->value);
-    struct base_slice value;
-    for (const char *before = "";
-         c->test == BASE_VIEW_IN && base_reader_left(&in) && base_get_bytes(&in, &value);
-         before = ", ") {
-        put_text(w, before);
-        put_literal(w, column->type, value);
-    }
+    if (c->test == BASE_VIEW_IN || width > 1)
+        put_operands(w, column, width, c->value);
+    else if (c->test == BASE_VIEW_CONTAINS)
+        put_literal(w, type->params[type->kind == BASE_TYPE_MAP ? 1 : 0], c->value);
+    else if (c->test == BASE_VIEW_CONTAINS_KEY)
+        put_literal(w, type->params[0], c->value);
+    else if (c->test != BASE_VIEW_NOT_NULL)
+        put_literal(w, type, c->value);
     put_text(w, c->test == BASE_VIEW_IN ? ")" : "");
 }
 

@@ -25,7 +25,11 @@ struct lsm_table_desc {
     struct base_uuid id;
     const char *name; /* "keyspace.table", for messages; copied */
     int32_t gc_grace_s;
-    bool keep_deletions;               /* until lsm_table_keep_deletions says from when */
+    bool keep_deletions; /* until lsm_table_keep_deletions says from when */
+    /* Compaction leaves an expired cell unchanged for gc_grace_s instead of turning it into a
+     * tombstone, which would win against a cell with the same timestamp and a later expiry. Set it
+     * for tables that must resolve such ties alike although they are compacted separately. */
+    bool keep_expired_cells;
     double bloom_fp_chance;            /* (0, 1]; 1: no filter */
     int compressor, compression_level; /* enum base_compressor */
     bool compaction_enabled;

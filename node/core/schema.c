@@ -112,6 +112,7 @@ void nodei_table_desc(const struct base_table *table, char *name_text, struct ls
         .id = table->id,
         .name = name_text,
         .gc_grace_s = base_gc_grace(o),
+        .keep_expired_cells = table->view || table->view_count,
         .bloom_fp_chance = o->bloom_filter_fp_chance,
         .compressor = storage.compressor,
         .compression_level = storage.compression_level,
@@ -339,10 +340,28 @@ static int alter_indexed(struct node *node, const struct base_schema *after,
     return rc;
 }
 
+/* Tells the store about tables that got their first view or lost their last one, which changes
+ * how their expired cells are compacted. */
+static int alter_view_bases(struct node *node, const struct base_schema *before,
+                            const struct base_schema *after, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++) {
+        const struct base_table *table = after->tables_by_id[i];
+        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        if (old && (old->view_count == 0) != (table->view_count == 0))
+            rc = alter_in_store(node, table, err);
+    }
+    return rc;
+}
+
 /* … and after it, before the change is published. */
 static int follow_store(struct node *node, const struct base_change *change,
-                        const struct base_schema *after, struct base_err *err)
+                        const struct base_schema *before, const struct base_schema *after,
+                        struct base_err *err)
 {
+    if (before->view_count != after->view_count)
+        return alter_view_bases(node, before, after, err);
     if (change->kind == BASE_CHANGE_TABLE_TRUNCATE)
         return truncate_table(node, after, change->table_id, after->epoch, err);
     if (change->kind == BASE_CHANGE_TYPE_ALTER)
@@ -390,7 +409,7 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
         base_schema_release(before);
         return rc;
     }
-    rc = follow_store(node, change, after, err);
+    rc = follow_store(node, change, before, after, err);
     if (rc != BASE_OK)
         base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
     nodei_schema_publish(node, base_schema_acquire(after));

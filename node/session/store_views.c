@@ -34,11 +34,8 @@ static int add_updates(struct node_session *session, const struct base_view_part
 {
     struct base_read cmd = BASE_READ_INIT;
     struct base_source *before;
-    cmd.table_id = partition->table->id;
-    cmd.pkey = partition->pkey;
-    cmd.now_s = w->now_s;
     w->table = partition->table;
-    int rc = base_view_slices(arena, base_buf_view(&partition->mutations), &cmd.slices);
+    int rc = base_view_prepare_read(arena, partition, &cmd);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "materialized views: %s", base_err_words(rc));
     rc = open_source(session, &cmd, &before, err);
@@ -126,10 +123,9 @@ static int build_page(struct node_session *session, const struct base_schema *sc
     bool end = false;
     base_buf_init(&group, UPDATES_MAX);
     cmd.table_id = view->view->table_id;
-    cmd.now_s = base_clock_wall_s(node->clock);
     struct base_view_writer w = {.table = base_schema_table_by_id(schema, cmd.table_id),
                                  .only = view,
-                                 .now_s = cmd.now_s,
+                                 .now_s = base_clock_wall_s(node->clock),
                                  .out = &group};
     int rc = base_view_scan_next(scan, after, upto, &cmd);
     if (rc == BASE_OK)

@@ -21,6 +21,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_TRANSACTIONS] = {"transactions", 2},
     [REPL_FEATURE_COUNTERS] = {"counters", 2},
     [REPL_FEATURE_VIEWS] = {"materialized views", 2},
+    [REPL_FEATURE_VIEW_CONDITIONS] = {"views with multi-column or CONTAINS relations", 3},
     /* always of the next version, so that tests can upgrade to it (tests/upgrade) */
     [REPL_FEATURE_MADE_UP] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -83,7 +84,9 @@ static enum repl_feature needed_by(const struct base_change *change)
     const struct base_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
     if (change->table_new && change->table_new->view)
-        return REPL_FEATURE_VIEWS;
+        return base_view_has_extended_conditions(change->table_new->view)
+                   ? REPL_FEATURE_VIEW_CONDITIONS
+                   : REPL_FEATURE_VIEWS;
     for (size_t i = 0; extensions && i < extensions->count; i++)
         if (base_slice_equal(extensions->items[i].key, BASE_SLICE_LIT("made_up")))
             return REPL_FEATURE_MADE_UP;

@@ -250,7 +250,6 @@ static void begin_page(struct repl *repl, const struct base_table *view)
     b->cmd = BASE_READ_INIT;
     b->cmd.table_id = view->view->table_id;
     b->cmd.epoch = repl_epoch(repl);
-    b->cmd.now_s = repli_now_s(repl);
     if (base_view_scan_next(&b->scan, b->after, b->upto, &b->cmd) != BASE_OK) {
         again(repl, AGAIN_NS);
         return;
@@ -261,7 +260,7 @@ static void begin_page(struct repl *repl, const struct base_table *view)
     b->writer = (struct base_view_writer){
         .table = base_schema_table_by_id(repl->schema, view->view->table_id),
         .only = view,
-        .now_s = b->cmd.now_s,
+        .now_s = repli_now_s(repl),
         .out = &b->out};
     b->store_op.cmd = &b->cmd;
     b->store_op.consume = read_rows;

@@ -189,14 +189,11 @@ static enum repl_answer read_partition(struct repl *repl, struct view_write *w)
     struct base_view_partition *partition = w->at;
     store_op_init(w, REPL_STORE_READ);
     w->cmd = BASE_READ_INIT;
-    w->store_op.rc =
-        base_view_slices(&w->arena, base_buf_view(&partition->mutations), &w->cmd.slices);
+    w->store_op.rc = base_view_prepare_read(&w->arena, partition, &w->cmd);
     if (w->store_op.rc != BASE_OK)
         return REPL_DONE;
     w->updates.table = partition->table;
-    w->updates.now_s = w->cmd.now_s = repli_now_s(repl);
-    w->cmd.table_id = partition->table->id;
-    w->cmd.pkey = partition->pkey;
+    w->updates.now_s = repli_now_s(repl);
     w->cmd.epoch = repl_epoch(repl);
     w->store_op.cmd = &w->cmd;
     w->store_op.consume = find_updates;

@@ -255,6 +255,7 @@ static void pages(const char *folder)
         struct base_read cmd = BASE_READ_INIT;
         struct repl_page_limits limits = REPL_PAGE_LIMITS_NONE;
         uint8_t head[1] = {i % 2};
+        cmd.table_id = lib_table_id;
         cmd.slices = base_slices_all;
         cmd.reversed = i % 2;
         limits.rows_max = i < 2 ? UINT64_MAX : 3;

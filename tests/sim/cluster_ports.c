@@ -48,6 +48,7 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
         desc.gone_count = table->dropped_count;
         desc.truncated_us = table->truncated_us;
         desc.keep_deletions = true;
+        desc.keep_expired_cells = table->view || table->view_count;
         int rc = base_indexer_new(table, &desc.indexer, err);
         if (rc != BASE_OK)
             return rc;

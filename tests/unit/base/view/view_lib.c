@@ -42,7 +42,7 @@ static void put_cell(struct base_row_builder *row, uint32_t column, int64_t ts, 
 {
     uint8_t value[4];
     struct base_cell cell = {.column = column, .ts = ts};
-    if (rng_one_in(&vl.rng, 4)) {
+    if (rng_one_in(&vl.rng, vl.ties ? 12 : 4)) {
         cell.flags = BASE_CELL_DEAD;
         cell.local_s = vl.now_s;
     } else {
@@ -57,7 +57,10 @@ static void put_cell(struct base_row_builder *row, uint32_t column, int64_t ts, 
 static void put_row(struct base_buf *out, int64_t ts)
 {
     struct base_row_builder row;
-    int32_t ttl = rng_one_in(&vl.rng, 4) ? (int32_t)rng_between(&vl.rng, 1, 40) : 0;
+    bool expires = vl.ties ? !rng_one_in(&vl.rng, 4) : rng_one_in(&vl.rng, 4);
+    int32_t ttl = expires ? (int32_t)rng_between(&vl.rng, 1, 40) : 0;
+    if (vl.ties && expires) /* Some cells expire between two writes, and some outlive the test. */
+        ttl = rng_one_in(&vl.rng, 2) ? 1 + ttl % 3 : ttl * 10;
     unsigned kind = (unsigned)rng_below(&vl.rng, 8);
     ck_assert_int_eq(base_row_begin(&row, out, ts), BASE_OK);
     if (kind == 0) {
@@ -82,7 +85,7 @@ void vl_draw_write(struct base_buf *out)
     base_buf_init(&pkey, 64), base_buf_init(&lo, 64), base_buf_init(&hi, 64);
     base_buf_init(&row, 4096);
     vl_put_pkey((int)rng_below(&vl.rng, vl.partitions), &pkey);
-    unsigned kind = (unsigned)rng_below(&vl.rng, 12);
+    unsigned kind = (unsigned)rng_below(&vl.rng, vl.ties ? 48 : 12);
     struct base_deletion deletion = {ts, vl.now_s};
     int rc;
     if (kind == 0) {
@@ -96,7 +99,7 @@ void vl_draw_write(struct base_buf *out)
         rc = base_mutation_put(out, vl.table->id, base_buf_view(&pkey), BASE_DELETION_NONE,
                                (struct base_slice){0}, &range, 1, NULL, 0);
     } else {
-        put_ckey((int)rng_below(&vl.rng, 3), BASE_KEY_AT, &lo);
+        put_ckey(vl.ties ? 0 : (int)rng_below(&vl.rng, 3), BASE_KEY_AT, &lo);
         put_row(&row, ts);
         rc = row.len ? base_mutation_put_row(out, vl.table->id, base_buf_view(&pkey),
                                              base_buf_view(&lo), base_buf_view(&row))

@@ -13,6 +13,7 @@ struct view_lib {
     int64_t now_s;
     unsigned partitions;
     int64_t ts_max; /* timestamps are 1 … that */
+    bool ties;      /* concentrates writes on one row per partition, mostly with TTLs */
 };
 extern struct view_lib vl;
 

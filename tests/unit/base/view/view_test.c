@@ -3,7 +3,10 @@
  * writes reach a replica by a repair alone; or one replica is lost for good on the way, and the
  * others get each write. In the end each view has the table's live rows, no other, with their
  * values, times and TTLs. Without it an old row would stay in a view, or one that came back would
- * lack what it had. The same from a view that is built of the rows that are there, in pieces. */
+ * lack what it had. The same from a view that is built of the rows that are there, in pieces.
+ *
+ * Many histories have only one or two timestamps, and they end while some cells have expired and
+ * others have not, so that live, expiring, expired and deleted cells tie in every combination. */
 #include <stdio.h>
 #include <string.h>
 
@@ -25,11 +28,14 @@ struct bytes {
 };
 static struct bytes updates[UPDATES_MAX];
 static size_t update_count;
+static uint64_t rows_compared;
 
 static void begin(uint64_t seed)
 {
     vl.rng = rng_seeded(seed);
     vl.now_s = 1000;
+    vl.ties = rng_one_in(&vl.rng, 2);
+    vl.ts_max = vl.ties ? rng_between(&vl.rng, 1, 2) : 12;
     update_count = 0;
 }
 
@@ -74,10 +80,7 @@ static void write_to(struct lsm_overlay *store, struct base_slice mutations)
     for (; partition; partition = partition->next) {
         struct base_read cmd = BASE_READ_INIT;
         struct base_view_writer w = {.table = partition->table, .now_s = vl.now_s, .out = &out};
-        cmd.pkey = partition->pkey;
-        cmd.now_s = vl.now_s;
-        ck_assert_int_eq(
-            base_view_slices(&scratch, base_buf_view(&partition->mutations), &cmd.slices), BASE_OK);
+        ck_assert_int_eq(base_view_prepare_read(&scratch, partition, &cmd), BASE_OK);
         struct base_source *before = open_read(store, &cmd, true);
         ck_ok(base_view_update(&w, base_buf_view(&partition->mutations), before, &err), err);
         before->ops->close(before);
@@ -108,6 +111,7 @@ static void content(struct lsm_overlay *store, int k, struct base_buf *out)
     base_arena_init(&scratch);
     base_buf_init(&pkey, 64);
     vl_put_pkey(k, &pkey);
+    cmd.table_id = vl.table->id;
     cmd.pkey = base_buf_view(&pkey);
     cmd.slices = base_slices_all;
     cmd.now_s = vl.now_s;
@@ -144,6 +148,7 @@ static void read_lines(struct lsm_overlay *store, const struct base_table *of,
                        const struct base_table *view, struct vl_lines *out)
 {
     struct base_read cmd = BASE_READ_INIT;
+    cmd.table_id = of->id;
     cmd.slices = base_slices_all;
     cmd.now_s = vl.now_s;
     vl_read_lines(open_read(store, &cmd, false), &cmd, of, view, out);
@@ -168,6 +173,7 @@ static void compare(uint64_t seed, struct lsm_overlay *truth)
         read_lines(truth, vl.table, view, &expected);
         read_lines(store, view, view, &found);
         ck_assert(vl_equal(what, view, &expected, &found));
+        rows_compared += expected.count;
         lsm_overlay_release(store);
     }
 }
@@ -191,7 +197,7 @@ static void build(struct lsm_overlay *store)
         for (bool end = false; !end;) {
             struct base_read cmd = BASE_READ_INIT;
             struct base_view_writer w = start;
-            cmd.now_s = vl.now_s;
+            cmd.table_id = vl.table->id;
             ck_assert_int_eq(base_view_scan_next(&scan, INT64_MIN, INT64_MAX, &cmd), BASE_OK);
             struct base_source *rows = open_read(store, &cmd, true);
             ck_ok(base_view_scan_rows(&scan, &w, rows, rng_below(&vl.rng, 3) * 100 + 1, &end, &err),
@@ -205,11 +211,28 @@ static void build(struct lsm_overlay *store)
     }
 }
 
+/* Continues the history on views that were built after some cells had expired. */
+static void write_after_build(uint64_t seed, struct lsm_overlay *store)
+{
+    struct base_buf write;
+    base_buf_init(&write, 1 << 16);
+    for (unsigned i = 0; i < 4; i++) {
+        vl.now_s += (int64_t)rng_below(&vl.rng, 10);
+        base_buf_reset(&write);
+        vl_draw_write(&write);
+        if (write.len)
+            write_to(store, base_buf_view(&write));
+    }
+    compare(seed, store);
+    base_buf_fini(&write);
+}
+
 static void run_seed(uint64_t seed)
 {
     struct base_buf writes[WRITES_MAX];
     struct lsm_overlay *stores[REPLICAS], *truth = lsm_overlay_new();
     begin(seed);
+    int64_t latest_s = vl.now_s;
     bool loses = rng_one_in(&vl.rng, 2); /* the first replica */
     size_t count = 1 + (size_t)rng_below(&vl.rng, WRITES_MAX);
     for (size_t i = 0; i < count; i++) {
@@ -244,8 +267,9 @@ static void run_seed(uint64_t seed)
                 if (writes[i].len)
                     write_to(stores[r], base_buf_view(&writes[i]));
         }
+        latest_s = vl.now_s > latest_s ? vl.now_s : latest_s;
     }
-    vl.now_s = 1100; /* what could expire has */
+    vl.now_s = latest_s + (int64_t)rng_below(&vl.rng, 20);
     for (size_t r = loses; r < REPLICAS; r++)
         for (int k = 0; k < 2; k++) {
             struct base_buf all;
@@ -265,6 +289,7 @@ static void run_seed(uint64_t seed)
     forget();
     build(truth);
     compare(seed, truth);
+    write_after_build(seed, truth);
     forget();
     for (size_t i = 0; i < count; i++)
         base_buf_fini(&writes[i]);
@@ -289,10 +314,10 @@ START_TEST(views_equal_their_table)
          "NOT NULL PRIMARY KEY (c, k)");
     vl.table = table("t");
     vl.partitions = 2;
-    vl.ts_max = 12;
     ck_assert_uint_eq(vl.table->view_count, 3);
     for (uint64_t seed = 1; seed <= scale_rounds(4000); seed++)
         run_seed(seed);
+    ck_assert_uint_gt(rows_compared, scale_rounds(4000));
 }
 END_TEST
 

@@ -68,13 +68,13 @@ START_TEST(definitions)
         "(k, c)",
         BASE_E_INVALID, "Bind variables");
     refuses(
-        "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k = int(1) AND c IS NOT NULL PRIMARY "
+        "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k = 1 AND c = to_json(now()) PRIMARY "
         "KEY (k, c)",
-        BASE_E_INVALID, "Functions are not allowed");
+        BASE_E_INVALID, "non-deterministic");
     refuses("CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE token(k) > 1 AND c IS NOT NULL "
             "PRIMARY "
             "KEY (k, c)",
-            BASE_E_INVALID, "compares one column");
+            BASE_E_INVALID, "Cannot use token relation");
     refuses("CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k = null AND c IS NOT NULL "
             "PRIMARY KEY "
             "(k, c)",
@@ -151,6 +151,114 @@ START_TEST(they_are_written_and_read)
 }
 END_TEST
 
+/* Drops the view and creates it again from its DESCRIBE text, which must contain `part`. */
+static void recreate_from_description(const char *name, const char *part)
+{
+    struct base_buf text;
+    char drop[64];
+    base_buf_init(&text, 1 << 20);
+    ck_assert_int_eq(cql_describe_view(table(name), table("t"), &text), BASE_OK);
+    ck_assert_int_eq(base_buf_put_u8(&text, 0), BASE_OK);
+    ck_assert_msg(strstr((const char *)text.data, part), "%s", text.data);
+    snprintf(drop, sizeof drop, "DROP MATERIALIZED VIEW %s", name);
+    must(drop);
+    must((const char *)text.data);
+    base_buf_fini(&text);
+}
+
+START_TEST(clustering_order_is_inherited)
+{
+    lab();
+    must("CREATE TABLE t (k int, c int, d int, PRIMARY KEY (k, c, d)) "
+         "WITH CLUSTERING ORDER BY (c DESC, d DESC)");
+    must("CREATE MATERIALIZED VIEW inherits AS SELECT * FROM t WHERE k IS NOT NULL AND "
+         "c IS NOT NULL AND d IS NOT NULL PRIMARY KEY (d, c, k)");
+    columns("inherits", "d c- k");
+    /* Views that were created before the order was inherited are stored like this one. */
+    must("CREATE MATERIALIZED VIEW ascends AS SELECT * FROM t WHERE k IS NOT NULL AND "
+         "c IS NOT NULL AND d IS NOT NULL PRIMARY KEY (d, c, k) "
+         "WITH CLUSTERING ORDER BY (c ASC, k ASC)");
+    must("ALTER TABLE t ADD a int");
+    must("ALTER MATERIALIZED VIEW ascends WITH comment = 'x'");
+    columns("ascends", "d c k | a");
+    recreate_from_description("ascends", "CLUSTERING ORDER BY (c ASC, k ASC)");
+    columns("ascends", "d c k | a");
+}
+END_TEST
+
+static const struct {
+    const char *where, *described;
+    bool extended;
+} clauses[] = {
+    {"(c, d) > (1, 'x')", "(c, d) > (1, 'x')", true},
+    {"(c, d) IN ((1, 'x'), (2, ''))", "(c, d) IN ((1, 'x'), (2, ''))", true},
+    {"(c, d) IN ()", "(c, d) IN ()", true},
+    {"k CONTAINS 'x' AND k CONTAINS KEY 1", "k CONTAINS 'x' AND k CONTAINS KEY 1", true},
+    {"(c, d) = (1, 'x')", "c = 1 AND d = 'x'", false},
+    {"(c) IN ((1), (2))", "c IN (1, 2)", false},
+    {"c >= abs(-1) + 1", "c >= 2", false},
+    {"c > blob_as_int(0x)", "c > blob_as_int(0x)", false},
+};
+
+/* A schema keeps the format that older programs read unless a relation needs the newer one. */
+START_TEST(where_clause_round_trips)
+{
+    char statement[512];
+    struct base_buf bytes;
+    lab();
+    must("CREATE TABLE t (k frozen<map<int, text>>, c int, d text, PRIMARY KEY (k, c, d))");
+    snprintf(statement, sizeof statement,
+             "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k IS NOT NULL AND "
+             "c IS NOT NULL AND d IS NOT NULL AND %s PRIMARY KEY (d, c, k)",
+             clauses[_i].where);
+    must(statement);
+    recreate_from_description("v", clauses[_i].described);
+    ck_assert(base_view_has_extended_conditions(table("v")->view) == clauses[_i].extended);
+    base_buf_init(&bytes, 1 << 20);
+    ck_assert_int_eq(base_schema_encode(schema, &bytes), BASE_OK);
+    ck_assert_uint_eq(bytes.data[0], clauses[_i].extended ? 4 : 3);
+    is_encoded(base_buf_view(&bytes));
+    base_buf_fini(&bytes);
+}
+END_TEST
+
+/* Conditions as a corrupt schema or a faulty peer could hold them. Column ids: k 1, c 2, d 3. */
+static const struct base_view_condition malformed[] = {
+    {.column = 1, .more_columns = 1, .test = BASE_VIEW_IN},
+    {.column = 3, .more_columns = 1, .test = BASE_VIEW_IN},
+    {.column = 2, .more_columns = UINT32_MAX, .test = BASE_VIEW_IN},
+    {.column = 2, .more_columns = 1, .test = BASE_VIEW_NOT_NULL},
+    {.column = 2, .more_columns = 1, .test = BASE_VIEW_LT, .value = BASE_SLICE_LIT("\4wxyz")},
+    {.column = 2, .more_columns = 1, .test = BASE_VIEW_IN, .value = BASE_SLICE_LIT("\1x\1x")},
+    {.column = 2, .test = BASE_VIEW_CONTAINS, .value = BASE_SLICE_LIT("wxyz")},
+    {.column = 1, .test = BASE_VIEW_CONTAINS_KEY, .value = BASE_SLICE_LIT("wxyz")},
+    {.column = 1, .test = BASE_VIEW_CONTAINS, .value = BASE_SLICE_LIT("x")},
+};
+
+START_TEST(malformed_conditions_are_refused)
+{
+    struct base_schema *after;
+    lab();
+    must("CREATE TABLE t (k frozen<set<int>>, c int, d int, PRIMARY KEY (k, c, d))");
+    must("CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k IS NOT NULL AND "
+         "c IS NOT NULL AND d IS NOT NULL PRIMARY KEY (d, c, k)");
+    const struct base_view view = {
+        .table_id = table("t")->id, .conditions = &malformed[_i], .condition_count = 1};
+    struct base_table copy = *table("v");
+    copy.name = S("w");
+    copy.id.b[0] ^= 0x80;
+    copy.view = &view;
+    const struct base_change change = {.kind = BASE_CHANGE_TABLE_CREATE,
+                                       .expected_epoch = schema->epoch,
+                                       .keyspace = S("lab"),
+                                       .name = copy.name,
+                                       .table_id = copy.id,
+                                       .table_new = &copy};
+    ck_assert_int_eq(base_schema_apply(schema, &change, &after, &err), BASE_E_INVALID);
+    ck_assert_msg(strstr(err.text, "does not match the columns"), "%s", err.text);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("view");
@@ -159,6 +267,9 @@ int main(void)
     tcase_add_test(tcase, definitions);
     tcase_add_test(tcase, they_follow_their_table);
     tcase_add_test(tcase, they_are_written_and_read);
+    tcase_add_test(tcase, clustering_order_is_inherited);
+    tcase_add_loop_test(tcase, where_clause_round_trips, 0, (int)BASE_COUNT(clauses));
+    tcase_add_loop_test(tcase, malformed_conditions_are_refused, 0, (int)BASE_COUNT(malformed));
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }

@@ -87,6 +87,50 @@ static int make_transactional(size_t node)
     return c->change.outcome.rc;
 }
 
+/* Creates a view of lab.t whose WHERE clause restricts c, and `more_columns` after it, by IN (). */
+static int make_view(size_t node, const char *name, uint32_t more_columns)
+{
+    const struct base_schema *schema = repl_schema(lw.w.nodes[node].repl);
+    const struct base_table *base =
+        base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
+    struct base_table *table = make_table(&lw.arena, "lab", name, "p k int; c c int; c d int");
+    const struct base_view_condition condition = {
+        .column = base->columns[1].id, .more_columns = more_columns, .test = BASE_VIEW_IN};
+    const struct base_view view = {
+        .table_id = base->id, .conditions = &condition, .condition_count = 1};
+    table->view = &view;
+    struct base_change what = make_create_table(schema, table);
+    struct log_change *c = log_change(node, &what);
+    log_run_until_done(c);
+    return c->change.outcome.rc;
+}
+
+/* A member of version 2 has views, but cannot decode a multi-column relation. */
+START_TEST(multi_column_view_conditions_wait)
+{
+    struct cluster_options o;
+    cluster_options_init(&o);
+    o.nodes = 3;
+    o.seeds = 1;
+    log_world_begin(&o, false);
+    for (size_t i = 0; i < 3; i++) {
+        lw.w.nodes[i].versions = i ? first : (struct base_versions){1, 2};
+        log_start(i);
+    }
+    log_run_until_all_serve(5 * CLUSTER_S);
+    log_run_until_done(log_create(1, "lab"));
+    struct base_change what =
+        make_create_table(repl_schema(lw.w.nodes[1].repl),
+                          make_table(&lw.arena, "lab", "t", "p k int; c c int; c d int"));
+    log_run_until_done(log_change(1, &what));
+    ck_assert_int_eq(make_view(1, "one_column", 0), BASE_OK);
+    ck_assert_int_eq(make_view(1, "two_columns", 1), BASE_E_INVALID);
+    restart_as(0, first);
+    ck_assert_int_eq(make_view(1, "two_columns", 1), BASE_OK);
+    log_world_end();
+}
+END_TEST
+
 /* An older member would read and write them as any other. */
 START_TEST(transactional_tables_wait)
 {
@@ -166,6 +210,7 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, one_by_one);
     tcase_add_test(tc, transactional_tables_wait);
+    tcase_add_test(tc, multi_column_view_conditions_wait);
     tcase_add_test(tc, back_until_the_last_one_is_upgraded);
     tcase_add_test(tc, newcomers);
     suite_add_tcase(s, tc);

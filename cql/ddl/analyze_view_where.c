@@ -1,0 +1,245 @@
+/* The WHERE clause of CREATE MATERIALIZED VIEW (Cassandra's CreateViewStatement).
+ *
+ * The clause may hold IS NOT NULL, and whatever a SELECT with ALLOW FILTERING may say about the
+ * primary key columns of the base table, except token(). The rules of SELECT validate it. Operands
+ * are evaluated once, here, and the schema stores their values. */
+#include "base/schema/schema.h"
+#include "base/type/type.h"
+#include "cql/core/context.h"
+#include "cql/ddl/ddl_private.h"
+#include "cql/exec.h"
+#include "cql/expr/expr.h"
+#include "cql/expr/tree.h"
+#include "cql/function/function.h"
+#include "cql/parse/parse.h"
+#include "cql/restrictions/restrictions.h"
+
+#define OPERANDS_SIZE_MAX ((size_t)1 << 24)
+
+struct where {
+    struct cqli_prepare prepare; /* its table is the base table */
+    struct base_view_condition *conditions;
+    size_t count;
+};
+
+/* Validation. */
+
+/* Returns whether the operands of an IN or multi-column relation are written out one by one. */
+static bool lists_operands(const struct cql_relation *relation)
+{
+    bool is_in = relation->op == CQL_OP_IN, is_tuple = relation->left == CQL_LEFT_TUPLE;
+    if (!is_in && !is_tuple)
+        return true;
+    if (relation->value->kind != CQL_TERM_TUPLE)
+        return false;
+    for (const struct cql_term *i = relation->value->items; is_in && is_tuple && i; i = i->next)
+        if (i->kind != CQL_TERM_TUPLE)
+            return false;
+    return true;
+}
+
+static int check_relation(struct cqli_prepare *p, const struct cql_relation *relation)
+{
+    if (relation->left == CQL_LEFT_TOKEN)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Cannot use token relation when defining a materialized view");
+    struct base_slice name = relation->columns->name;
+    const struct base_column *column = base_table_column(p->table, name);
+    if (!column)
+        return cqli_undefined_column(p->err, p->table, name);
+    if (relation->op != CQL_OP_IS_NOT_NULL && relation->left != CQL_LEFT_TUPLE &&
+        !base_column_is_key(column))
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Non-primary key columns can only be restricted with 'IS NOT NULL' "
+                            "(got: %.*s restricted illegally)",
+                            BASE_SLICE_ARG(name));
+    if (!lists_operands(relation))
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Invalid operand %.*s in a materialized view's WHERE clause: write "
+                            "each tuple as a list of values in parentheses",
+                            BASE_SLICE_ARG(relation->value->source));
+    return BASE_OK;
+}
+
+/* Applies the rules of SELECT to all relations other than IS NOT NULL. */
+static int check_relations(struct cqli_prepare *p, const struct cql_relation *relations)
+{
+    struct cql_relation *filters = NULL, **end = &filters;
+    const struct cqli_restrictions *restrictions;
+    for (const struct cql_relation *relation = relations; relation; relation = relation->next) {
+        int rc = check_relation(p, relation);
+        if (rc != BASE_OK)
+            return rc;
+        if (relation->op == CQL_OP_IS_NOT_NULL)
+            continue;
+        struct cql_relation *copy = base_arena_alloc(p->arena, sizeof *copy);
+        if (!copy)
+            return cqli_prepare_no_memory(p);
+        *copy = *relation;
+        copy->next = NULL;
+        *end = copy;
+        end = &copy->next;
+    }
+    int rc = cqli_restrictions_of_select(p, filters, true, false, &restrictions);
+    return rc == BASE_OK ? cqli_restrictions_check_filtering(p, restrictions) : rc;
+}
+
+/* Operands. */
+
+/* Evaluates `term`, which is compared with `column` or its elements, as a value of `type`. */
+static int evaluate_operand(struct cqli_prepare *p, const struct base_column *column,
+                            const struct base_type *type, const struct cql_term *term,
+                            struct base_slice *out)
+{
+    struct cqli_eval eval = {.arena = p->arena, .now_us = p->context->now_us, .err = p->err};
+    struct cqli_expr *expr;
+    struct cql_value value;
+    int rc = cqli_expr_prepare(p, term, column->name, type, &expr);
+    if (rc != BASE_OK)
+        return rc;
+    if (!expr->pure)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Cannot use the non-deterministic expression %.*s when defining a "
+                            "materialized view: use a constant instead",
+                            BASE_SLICE_ARG(term->source));
+    rc = cqli_expr_eval(expr, &eval, &value);
+    if (rc != BASE_OK)
+        return rc;
+    if (value.state != CQL_VALUE_SET)
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Invalid null value in condition for column %.*s",
+                            BASE_SLICE_ARG(column->name));
+    return base_arena_copy(p->arena, value.bytes, out) == BASE_OK ? BASE_OK
+                                                                  : cqli_prepare_no_memory(p);
+}
+
+/* Appends the values of one operand: a single term, or a tuple with one item per column. */
+static int append_operand(struct cqli_prepare *p, const struct cql_relation *relation,
+                          const struct cql_term *term, struct base_buf *out)
+{
+    const struct cql_term *item = relation->left == CQL_LEFT_TUPLE ? term->items : term;
+    for (const struct cql_name_item *name = relation->columns; name; name = name->next) {
+        const struct base_column *column = base_table_column(p->table, name->name);
+        struct base_slice value = {0};
+        int rc = evaluate_operand(p, column, column->type, item, &value);
+        if (rc != BASE_OK)
+            return rc;
+        if (base_buf_put_bytes(out, value) != BASE_OK)
+            return cqli_prepare_no_memory(p);
+        item = item->next;
+    }
+    return BASE_OK;
+}
+
+/* Evaluates the operands of an IN or multi-column relation into a sequence of values. */
+static int evaluate_operands(struct cqli_prepare *p, const struct cql_relation *relation,
+                             struct base_slice *out)
+{
+    struct base_buf values;
+    int rc = BASE_OK;
+    base_buf_init_in_arena(&values, p->arena, OPERANDS_SIZE_MAX);
+    if (relation->op == CQL_OP_IN) {
+        for (const struct cql_term *i = relation->value->items; rc == BASE_OK && i; i = i->next)
+            rc = append_operand(p, relation, i, &values);
+    } else {
+        rc = append_operand(p, relation, relation->value, &values);
+    }
+    *out = base_buf_view(&values);
+    return rc;
+}
+
+/* Conditions. */
+
+static enum base_view_test convert_operator(enum cql_operator op)
+{
+    static const enum base_view_test tests[] = {[CQL_OP_EQ] = BASE_VIEW_EQ,
+                                                [CQL_OP_LT] = BASE_VIEW_LT,
+                                                [CQL_OP_LE] = BASE_VIEW_LE,
+                                                [CQL_OP_GT] = BASE_VIEW_GT,
+                                                [CQL_OP_GE] = BASE_VIEW_GE,
+                                                [CQL_OP_IN] = BASE_VIEW_IN,
+                                                [CQL_OP_CONTAINS] = BASE_VIEW_CONTAINS,
+                                                [CQL_OP_CONTAINS_KEY] = BASE_VIEW_CONTAINS_KEY,
+                                                [CQL_OP_IS_NOT_NULL] = BASE_VIEW_NOT_NULL};
+    BASE_ASSERT(op != CQL_OP_NE && op != CQL_OP_LIKE); /* check_relations refuses them */
+    return tests[op];
+}
+
+static struct base_view_condition *add_condition(struct where *w, const struct base_column *column,
+                                                 enum cql_operator op)
+{
+    struct base_view_condition *condition = &w->conditions[w->count++];
+    *condition = (struct base_view_condition){.column = column->id, .test = convert_operator(op)};
+    return condition;
+}
+
+/* Adds the condition "column op term" for any operator other than IN. */
+static int add_single_column(struct where *w, const struct base_column *column,
+                             enum cql_operator op, const struct cql_term *term)
+{
+    struct base_view_condition *condition = add_condition(w, column, op);
+    const struct base_type *type = column->type;
+    if (op == CQL_OP_IS_NOT_NULL)
+        return BASE_OK;
+    if (op == CQL_OP_CONTAINS || op == CQL_OP_CONTAINS_KEY)
+        type = type->params[op == CQL_OP_CONTAINS && type->kind == BASE_TYPE_MAP ? 1 : 0];
+    return evaluate_operand(&w->prepare, column, type, term, &condition->value);
+}
+
+static uint32_t count_columns(const struct cql_relation *relation)
+{
+    uint32_t count = 0;
+    for (const struct cql_name_item *name = relation->columns; name; name = name->next)
+        count++;
+    return count;
+}
+
+static int add_relation(struct where *w, const struct cql_relation *relation)
+{
+    const struct base_column *first = base_table_column(w->prepare.table, relation->columns->name);
+    uint32_t width = count_columns(relation);
+    if (relation->op == CQL_OP_IN || (width > 1 && relation->op != CQL_OP_EQ)) {
+        struct base_view_condition *condition = add_condition(w, first, relation->op);
+        condition->more_columns = width - 1;
+        return evaluate_operands(&w->prepare, relation, &condition->value);
+    }
+    /* The equality (c, d) = (1, 2) is stored as c = 1 AND d = 2. */
+    const struct cql_term *term =
+        relation->left == CQL_LEFT_TUPLE ? relation->value->items : relation->value;
+    int rc = add_single_column(w, first, relation->op, term);
+    for (uint32_t i = 1; rc == BASE_OK && i < width; i++) {
+        term = term->next;
+        rc = add_single_column(w, first + i, relation->op, term);
+    }
+    return rc;
+}
+
+int cqli_analyze_view_where(struct cqli_analysis *a, const struct base_table *table,
+                            struct base_view *view)
+{
+    const struct cql_relation *relations = a->statement->where;
+    struct where w = {.prepare = {.arena = a->arena,
+                                  .statement = a->statement,
+                                  .context = a->context,
+                                  .table = table,
+                                  .calls = &cqli_native_calls,
+                                  .err = a->err}};
+    if (a->statement->bind_count)
+        return base_err_set(
+            a->err, BASE_E_INVALID,
+            "Bind variables are not allowed in CREATE MATERIALIZED VIEW statements");
+    int rc = check_relations(&w.prepare, relations);
+    if (rc != BASE_OK)
+        return rc;
+    size_t capacity = 1;
+    for (const struct cql_relation *relation = relations; relation; relation = relation->next)
+        capacity += count_columns(relation);
+    w.conditions = base_arena_alloc(a->arena, capacity * sizeof *w.conditions);
+    if (!w.conditions)
+        return cqli_no_memory(a);
+    for (const struct cql_relation *i = relations; rc == BASE_OK && i; i = i->next)
+        rc = add_relation(&w, i);
+    view->conditions = w.conditions;
+    view->condition_count = w.count;
+    return rc;
+}
