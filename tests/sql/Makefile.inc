@@ -19,6 +19,7 @@ tests_sql_sql_test_DEPENDENCIES = libbase.la ringlet.so
 EXTRA_DIST += \
 	tests/sql/apsw_venv \
 	tests/sql/cases \
+	tests/sql/conformance \
 	tests/sql/documentation \
 	tests/sql/documentation.cql \
 	tests/sql/fuzz \

@@ -13,15 +13,18 @@
  *   .sort            sort the next statement's rows
  *   .like            of the next error show only "error" (its words are SQLite's and may change)
  *   .changes         show changes() after the next statement
+ *   .compact         flush and compact all tables, unless they live in a cluster
  *   .rows N          repeat the next statement until it has N rows, for 10 s at most (a view
  *                    follows its table a moment later)
  *
  * With RINGLET_CONNECT=URL in the environment the tables live in that cluster, whose keyspace lab
- * goes first (tests/proc/foreign_test).
+ * goes first (tests/proc/foreign_test). With RINGLET_DIRECTORY=DIR they live in that data
+ * directory, which another process may own (tests/proc/conformance_test).
  *
  *   sql_test         run all (a Check case a file)
  *   sql_test NAME    print what the case gives now, to be compared by eye and kept as
- *                    NAME.expected */
+ *                    NAME.expected
+ *   sql_test PATH    the same for any script, without dropping lab; PATH must contain a slash */
 #include <errno.h>
 #include <glob.h>
 #include <sqlite3.h>
@@ -121,9 +124,11 @@ static void connect_to(struct session *s, const char *name, const char *file)
     int rc = sqlite3_load_extension(s->db, extension(), NULL, &message);
     must(rc == SQLITE_OK, "%s: %s", extension(), message);
     sqlite3_exec(s->db, "PRAGMA synchronous = OFF", NULL, NULL, NULL);
-    if (!getenv("RINGLET_CONNECT"))
+    const char *url = getenv("RINGLET_CONNECT"), *directory = getenv("RINGLET_DIRECTORY");
+    if (!url && !directory)
         return;
-    char *sql = sqlite3_mprintf("SELECT ringlet_connect(%Q)", getenv("RINGLET_CONNECT"));
+    char *sql = url ? sqlite3_mprintf("SELECT ringlet_connect(%Q)", url)
+                    : sqlite3_mprintf("SELECT ringlet_open(%Q)", directory);
     must(sqlite3_exec(s->db, sql, NULL, NULL, &message) == SQLITE_OK, "%s: %s", sql, message);
     sqlite3_free(sql);
 }
@@ -234,6 +239,10 @@ static void run_command(struct session *s, const char *line)
         s->like = true;
     } else if (strcmp(line, ".changes") == 0) {
         s->changes = true;
+    } else if (strcmp(line, ".compact") == 0) {
+        const char *sql = "SELECT ringlet_nodetool('flush'); SELECT ringlet_nodetool('compact')";
+        must(getenv("RINGLET_CONNECT") || sqlite3_exec(s->db, sql, NULL, NULL, NULL) == SQLITE_OK,
+             ".compact: %s", sqlite3_errmsg(s->db));
     } else if (strncmp(line, ".rows ", 6) == 0) {
         s->rows = atoi(line + 6);
     } else {
@@ -269,7 +278,7 @@ static void run_script(struct session *s, FILE *script)
 }
 
 /* The output of a case; the caller frees it. */
-static char *run_case(const char *path)
+static char *run_case(const char *path, bool drop_lab)
 {
     struct session s = {.rows = -1};
     char clean[400];
@@ -279,7 +288,7 @@ static char *run_case(const char *path)
     FILE *script = fopen(path, "r");
     must(script, "%s: %s", path, strerror(errno));
     connect_to(&s, "main", NULL);
-    if (getenv("RINGLET_CONNECT"))
+    if (drop_lab && getenv("RINGLET_CONNECT"))
         sqlite3_exec(s.db, "SELECT ringlet_cql('DROP KEYSPACE IF EXISTS lab')", NULL, NULL, NULL);
     run_script(&s, script);
     fclose(script);
@@ -320,7 +329,7 @@ START_TEST(test_case)
     const char *path = cases.gl_pathv[_i];
     char expected_path[1024];
     snprintf(expected_path, sizeof expected_path, "%.*s.expected", (int)strlen(path) - 4, path);
-    char *got = run_case(path), *expected = read_whole(expected_path);
+    char *got = run_case(path, true), *expected = read_whole(expected_path);
     if (strcmp(got, expected) != 0) {
         size_t line = 1, i = 0;
         for (; got[i] && got[i] == expected[i]; i++)
@@ -341,7 +350,7 @@ int main(int argc, char **argv)
     char pattern[1200];
     if (argc > 1) {
         snprintf(pattern, sizeof pattern, "%s/%s.sql", case_folder(), argv[1]);
-        char *got = run_case(pattern);
+        char *got = strchr(argv[1], '/') ? run_case(argv[1], false) : run_case(pattern, true);
         fputs(got, stdout);
         free(got);
         return 0;
