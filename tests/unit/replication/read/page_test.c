@@ -313,6 +313,7 @@ START_TEST(a_partition_limit_skips_the_rest)
     }
     lib_store_apply(&store, base_buf_view(&m));
     struct base_read cmd = BASE_READ_INIT;
+    cmd.table_id = lib_table_id;
     cmd.slices = base_slices_all;
     struct repl_page_limits limits = {
         .rows_max = 4, .partition_rows_max = 2, .bytes_max = UINT64_MAX};
@@ -353,6 +354,7 @@ START_TEST(a_truncation_leaves_no_trace)
                                        (struct base_slice){0}, &range, 1, NULL, 0),
                      BASE_OK);
     lib_store_apply(&store, base_buf_view(&m));
+    cmd.table_id = lib_table_id;
     cmd.slices = base_slices_all;
     struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
     repl_page_begin(&w, false, 25, INT64_MIN, &REPL_PAGE_LIMITS_NONE, &page);
@@ -436,6 +438,7 @@ START_TEST(a_row_may_be_too_large)
     lib_store_apply(&store, base_buf_view(&m));
     struct base_read cmd = BASE_READ_INIT;
     cmd.pkey = lib_pkey(0);
+    cmd.table_id = lib_table_id;
     cmd.slices = base_slices_all;
     struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
     ck_assert_int_eq(
