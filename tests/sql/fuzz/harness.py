@@ -21,11 +21,11 @@ PROGRESS_CALLS_MAX = 30  # A statement that runs longer is considered endless an
 
 
 class Difference(Exception):
-    """The databases disagree. `aspect` names what differs."""
+    """The databases disagree about `aspect`. Differences with the same `signature` probably have the same cause."""
 
     def __init__(self, aspect, ringlet, reference):
         super().__init__(f"{aspect}\n  Ringlet:   {ringlet}\n  reference: {reference}")
-        self.aspect = aspect
+        self.signature = (aspect, ringlet[:40], reference[:40]) if aspect == "success" else aspect
 
 
 def reject(value):
@@ -143,16 +143,17 @@ class Harness:
         try:
             self.backend.run_nodetool(self.ringlet.connect(step.connection), self.backend.localize(step.ringlet))
         except self.driver.error as error:
-            raise Difference("success", error, "succeeded") from None
+            raise Difference("success", str(error), "succeeded") from None
 
     def define(self, step):
-        for database, text in (self.reference, step.reference), (self.ringlet, self.backend.localize(step.ringlet)):
-            _, error = database.execute(0, text, {})
-            if error:
-                raise Difference("a schema change failed", *((error, "") if database is self.ringlet else ("", error)))
-            if step.kind == SESSION and text:
+        errors = []
+        for database, text in (self.ringlet, self.backend.localize(step.ringlet)), (self.reference, step.reference):
+            errors.append(database.execute(0, text, {})[1])
+            if step.kind == SESSION and text and not errors[-1]:
                 database.session_statements.append(text)
                 database.close([1])
+        if any(errors):
+            raise Difference("success", *(error or "succeeded" for error in errors))
 
     def run_statement(self, step):
         index, statistics = step.connection, self.statistics

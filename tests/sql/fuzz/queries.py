@@ -16,6 +16,24 @@ JOINS = ["JOIN", "JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "CROSS JOIN", "RIGHT 
 SMALL_INTEGERS = ("tinyint", "smallint", "int", "counter")
 
 
+def is_comparable(left, right):
+    """Returns whether a comparison of two columns of different types has one meaning.
+
+    Ringlet reads a number as a decimal or varint, but SQLite does not convert a number from a column without affinity.
+    """
+    is_ambiguous = any(a.has_collation and b.declaration in ("", "BLOB") for a, b in ((left, right), (right, left)))
+    return left.type.family == right.type.family and not is_ambiguous
+
+
+def hide_from_planner(term):
+    """Keeps the reference from using an index for a term.
+
+    SQLite can return wrong rows from a plain table when it looks up the values of an IN subquery in an index whose
+    collation or affinity differs from that of the comparison.
+    """
+    return f"{reference_only('(')}{term}{reference_only(') = 1')}"
+
+
 class Source:
     """A table in a FROM clause."""
 
@@ -84,18 +102,30 @@ class QueryBuilder:
     def operands(self, columns, stray_rate=0.04):
         return ", ".join([self.operand(column, stray_rate) for column in columns])
 
-    def find_partner(self, column, scope, same_type=False):
-        """Returns a reference to a column in `scope` that can be compared with `column`, or None."""
+    def find_column(self, column, scope, same_type):
+        """Returns a column in `scope` that can be compared with `column` and a reference to it, or two Nones."""
         same_type = same_type or self.random() < 0.7
-        found = [source.prefix + other.name for source in scope for other in source.table.columns
-                 if (other.type is column.type if same_type else other.type.family == column.type.family)]
-        return self.pick(found) if found else None
+        found = [(other, source.prefix + other.name) for source in scope for other in source.table.columns
+                 if other.type is column.type or not same_type and is_comparable(column, other)]
+        return self.pick(found) if found else (None, None)
+
+    def find_partner(self, column, scope, same_type=False):
+        return self.find_column(column, scope, same_type)[1]
+
+    def relate(self, source, column, scope, operator="="):
+        """Returns a comparison of a column of `source` with a column in `scope`, or else with a value."""
+        name, (other, partner) = source.prefix + column.name, self.find_column(column, scope, False)
+        if not other:
+            return f"{name} {operator} {self.operand(column, 0)}"
+        # SQLite uses the collation of the left column, whereas Ringlet compares by type on either side.
+        is_first = column.has_collation if column.has_collation != other.has_collation else self.random() < 0.7
+        return f"{name} {operator} {partner}" if is_first else f"{partner} {operator} {name}"
 
     # Conditions.
 
     def allow_scan(self, source):
         self.needs_autocommit |= source.table.kind == TRANSACTIONAL
-        return either(f"{source.prefix}allow_filtering = 1", "1")
+        return f"{source.prefix}allow_filtering = 1"
 
     def restrict(self, source, outer=()):
         """Returns terms that let Ringlet read the table: a partition key, an indexed value or permission to scan."""
@@ -105,8 +135,7 @@ class QueryBuilder:
         must_use_key = table.kind == TRANSACTIONAL and self.in_transaction
         if outer and chance < 0.7 and not must_use_key:
             self.needs_autocommit |= table.kind == TRANSACTIONAL
-            terms = [self.equate(prefix + column.name, self.find_partner(column, outer) or self.operand(column, 0))
-                     for column in table.partition]
+            terms = [self.relate(source, column, outer) for column in table.partition]
             return terms + [self.allow_scan(source)] * (self.random() < 0.8)
         if chance > 0.7 and not must_use_key:
             indexed = [column for column in table.regular if column.indexed]
@@ -140,7 +169,8 @@ class QueryBuilder:
         if chance < 0.40:
             return self.compare(name, self.operand(column))
         if chance < 0.50:
-            return self.compare(name, self.find_partner(column, scope) or self.operand(column))
+            collation = self.pick(COLLATIONS) if self.random() < 0.1 else ""
+            return self.relate(source, column, scope, self.pick(COMPARISONS)) + collation
         if chance < 0.58:
             collation = self.pick(COLLATIONS) if self.random() < 0.1 else ""
             return f"{name}{collation} {self.pick(['IN', 'IN', 'NOT IN'])} ({self.operands([column] * 3, 0.1)})"
@@ -162,7 +192,7 @@ class QueryBuilder:
             return f"({self.term(source, scope, depth + 1)} OR {self.term(self.pick(scope), scope, depth + 1)})"
         if chance < 0.92:
             return f"NOT ({self.term(source, scope, depth + 1)})"
-        return self.subquery_term(source, column, scope, depth + 1)
+        return hide_from_planner(self.subquery_term(source, column, scope, depth + 1))
 
     def compare(self, left, right):
         chance = self.random()
@@ -285,9 +315,7 @@ class QueryBuilder:
         """Returns terms for ON that let Ringlet read `source` and that relate it to an earlier source if possible."""
         terms = self.restrict(source, scope)
         if not any(other.prefix in term for other in scope for term in terms):
-            column = self.pick(source.table.columns)
-            partner = self.find_partner(column, scope) or self.operand(column, 0)
-            terms.append(self.equate(source.prefix + column.name, partner))
+            terms.append(self.relate(source, self.pick(source.table.columns), scope))
         return terms
 
     def select_join(self):

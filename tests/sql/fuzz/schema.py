@@ -15,6 +15,7 @@ class Column:
 
     def __init__(self, name, type_, values, declaration=None):
         self.name, self.type, self.values, self.declaration = name, type_, values, declaration
+        self.has_collation = type_.order is not None and declaration is None
         self.descending = self.indexed = self.static = False
 
 
@@ -63,7 +64,7 @@ def model_table(table):
     name, columns = table.name, []
     for column in table.columns:
         text = f"{column.name} {column.type.affinity}"
-        if column.type.order:
+        if column.has_collation:
             text += f" COLLATE as_{column.type.identifier}"
         if column in table.partition or column in table.clustering and table.kind != STATIC:
             text += " NOT NULL"
@@ -79,7 +80,8 @@ def model_table(table):
                     for column in table.regular if column.type.can_be_empty)
     no_values = "".join(f" AND {column.name} IS NULL" for column in table.regular)
     clear += f"DELETE FROM {name} WHERE NOT new.marker AND {this_row} AND NOT marker{no_values};"
-    statements = [f"CREATE TABLE {name}({', '.join(columns)}, marker DEFAULT 1, {key}) WITHOUT ROWID",
+    columns += ["allow_filtering DEFAULT 1", "marker DEFAULT 1"]
+    statements = [f"CREATE TABLE {name}({', '.join(columns)}, {key}) WITHOUT ROWID",
                   f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
                   f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {clear} END"]
     return statements + (model_static_column(table) if table.kind == STATIC else [])
@@ -177,7 +179,7 @@ class Schema:
         self.tables.append(table)
         self.define_table(table)
         for column in regular:
-            if kind == PLAIN and column.type.can_be_key and rng.random() < 0.2:
+            if kind == PLAIN and column.type.can_be_key and "<" not in column.type.name and rng.random() < 0.25:
                 column.indexed = True
                 self.steps.append(Step(DEFINE, ringlet_only(
                     cql(f"CREATE INDEX ON {KEYSPACE}.{table.name} ({column.name})"))))
@@ -226,6 +228,8 @@ class Schema:
         regular = []
         for column in partners:
             declaration = self.rng.choice(LOCAL_DECLARATIONS) if self.rng.random() < 0.65 else column.type.affinity
+            if column.has_collation and column.type.family != "number" and "TEXT" not in declaration:
+                declaration = ""  # Numeric affinity would turn milliseconds into a number; see draw_local_value.
             if declaration == "REAL" and column.type.name == "decimal":
                 declaration = "NUMERIC"  # Copying 1.0 back would store a second decimal that equals 1.
             regular.append(Column(f"k{len(regular)}", column.type, column.values, declaration))

@@ -5,7 +5,7 @@ from script import CONTENTS, DEFINE, QUERIES, SESSION, Step, find_optional_parts
 
 
 class Shrinker:
-    """Deletes steps and optional parts of statements as long as the last step fails in the same aspect.
+    """Deletes steps and optional parts of statements as long as the last step fails in the same way.
 
     `replay` runs a list of steps on new databases. It returns the index of the first step that differs and the
     Difference, or None.
@@ -31,10 +31,8 @@ class Shrinker:
     def attempt(self, steps):
         """Adopts `steps` if they still fail. Returns whether they do."""
         outcome = time.monotonic() < self.deadline and self.replay(steps)
-        if not outcome or outcome[0] != len(steps) - 1 or outcome[1].aspect != self.difference.aspect:
+        if not outcome or outcome[0] != len(steps) - 1 or outcome[1].signature != self.difference.signature:
             return False
-        if "no such" in str(outcome[1]) and "no such" not in str(self.difference):
-            return False  # A definition is missing in one database.
         self.steps, self.difference = steps, outcome[1]
         return True
 

@@ -43,7 +43,7 @@ class Type:
     aliases    Forms that Ringlet accepts in writes, but that SQLite can never consider equal to the value.
     strays     Operands that are not values of the type, mostly of another storage class. Writing one may fail.
     parse      Maps an SQL value to a Python value or raises ValueError; `show` maps that to the canonical value.
-    order      Maps a parsed value to a sort key, for the types that are TEXT in SQL but do not sort as text.
+    order      Maps text to a sort key, for the types that are TEXT in SQL but do not sort as text.
     family     Columns are compared with each other only within a family.
     """
 
@@ -72,7 +72,7 @@ class Type:
 
     def _sort_key(self, text):
         try:
-            return 0, self.order(self.parse(text))
+            return 0, self.order(text)
         except ValueError:
             return 1, text.encode()  # Text that is not a value sorts after all values.
 
@@ -181,24 +181,22 @@ def show_uuid(data):
     return "-".join(part.hex() for part in (data[:4], data[4:6], data[6:8], data[8:10], data[10:]))
 
 
-def order_uuid(data):
+def order_uuid(text):
     """Cassandra's UUIDType: by version, then by time for version 1, then by unsigned bytes."""
+    data = parse_uuid(text)
     version = data[6] >> 4
     return version, (data[6:8] + data[4:6] + data[:4] + data[8:] if version == 1 else data)
 
 
-def order_timeuuid(data):
+def order_timeuuid(text):
     """Cassandra's TimeUUIDType: by time, then by signed bytes."""
+    data = parse_timeuuid(text)
     return data[6:8] + data[4:6] + data[:4], struct.unpack("8b", data[8:])
 
 
 def parse_inet(value):
     require(isinstance(value, str))
     return ipaddress.ip_address(value)
-
-
-def identity(value):
-    return value
 
 
 def integer_type(name, bits):
@@ -214,10 +212,10 @@ def floating_type(name, show):
                 strays=[0.1, 1.75, 16777217, "abc", "", b"1"], family="number")
 
 
-def listed_type(name, values, spellings=None, empty=None, can_be_key=False):
+def listed_type(name, values, aliases=None, empty=None, can_be_key=False):
     """Returns a type whose conversion is a lookup table. `empty` is the spelling that reads back as NULL."""
-    table = {**{value: value for value in values}, **(spellings or {}), **({empty: EMPTY} if empty else {})}
-    return Type(name, "TEXT", values, table.__getitem__, spellings=list(spellings or ()),
+    table = {**{value: value for value in values}, **(aliases or {}), **({empty: EMPTY} if empty else {})}
+    return Type(name, "TEXT", values, table.__getitem__, aliases=list(aliases or ()),
                 strays=["abc", b"1"] + [empty] * 3 * bool(empty), can_be_key=can_be_key)
 
 
@@ -244,10 +242,10 @@ TYPES = [
     Type("ascii", "TEXT", TEXTS, parse_ascii, **TEXT_FORMS),
     Type("varint", "TEXT", ["1", "2", "10", "9", "-1", "0", "100", "-20", "123456789012345678901234567890"],
          parse_integer, str, spellings=[1, 2, 10, 9, -1, 0, "01", "+2", "1e1", 9.0], strays=[5, "abc", b"1", 1.5],
-         order=identity, family="number"),
+         order=parse_decimal, family="number"),
     Type("decimal", "TEXT", ["1", "2", "10", "9.5", "1.5", "-1", "0.001", "100", "-20.25", "0.10000000000000000001"],
          parse_decimal, str, spellings=[1, 2, 10, 9.5, 1.5, -1, "01", "+2", 100], strays=[5, 2.5, "abc", b"1"],
-         order=identity, family="number"),
+         order=parse_decimal, family="number"),
     Type("boolean", "INTEGER", [0, 1], parse_boolean, spellings=["0", "1", 1.0], aliases=["true", "false", "TRUE"],
          strays=[2, -1, 0.5, "abc", b"1"], family="number"),
     Type("blob", "BLOB", [b"\0", b"a", b"\xff", b"\0\0", b"1", b"", b"\x7f", b"\x80", b"\xff\0"], parse_blob,
@@ -258,20 +256,20 @@ TYPES = [
          parse_timestamp, show_timestamp,
          spellings=["2026-01-01", "2026-01-02", 1767225600000, 1767225600001, "2026-01-01T01:00:00+01:00", 0, -1,
                     "2026-01-01 10:30:00", "2026-01-01T05:30:00-05:00"],
-         strays=["2025-06-01", 5, "abc", b"1"], order=identity),
+         strays=["2025-06-01", 5, "abc", b"1"], order=parse_timestamp),
     Type("date", "TEXT", ["2026-01-01", "2026-01-02", "1970-01-01", "1969-12-31", "2024-02-29", "2026-10-01"],
          parse_date, show_date, spellings=[DAY_OF_EPOCH, DAY_OF_EPOCH - 1, DAY_OF_EPOCH + 20454],
-         strays=["2025-06-01", "abc", b"1"], order=identity),
+         strays=["2025-06-01", "abc", b"1"], order=parse_date),
     Type("time", "TEXT", ["00:00:00.000000000", "01:02:03.000000000", "01:02:03.500000000", "10:00:00.000000000",
                           "23:59:59.999999999", "00:00:00.000000009"],
          parse_time, show_time, spellings=["00:00:00", "01:02:03", "01:02:03.5", "10:00:00", 0, 9],
-         strays=["05:00:00", "abc", b"1"], order=identity),
+         strays=["05:00:00", "abc", b"1"], order=parse_time),
     Type("uuid", "TEXT", UUIDS, parse_uuid, show_uuid, strays=["abc", 5, b"1"], order=order_uuid, **UUID_FORMS),
     Type("timeuuid", "TEXT", UUIDS[:6], parse_timeuuid, show_uuid, strays=["abc", 5, b"1", UUIDS[6]],
          order=order_timeuuid, **UUID_FORMS),
     Type("inet", "TEXT", ["10.0.0.9", "10.0.0.10", "9.1.1.1", "192.168.0.1", "::1", "2001:db8::1"], parse_inet, str,
          spellings=["0:0:0:0:0:0:0:1", "2001:DB8::1"], strays=["10.0.0.5", "abc", b"1"],
-         order=lambda address: address.packed),
+         order=lambda text: parse_inet(text).packed),
     listed_type("duration", ["1h30m", "1mo2d3h", "2d", "10s", "-1h"], {"90m": "1h30m"}),
     listed_type("list<int>", ["[1]", "[2, 1]", "[1, 1, 10]", "[9]"], {"[2,1]": "[2, 1]"}, empty="[]"),
     listed_type("set<text>", ['["a"]', '["a", "b"]', '["B", "c"]'], {'["b","a","b"]': '["a", "b"]'}, empty="[]"),

@@ -75,7 +75,7 @@ class Workload:
         source = builder.add_source(base)
         condition = optional(" AND " + builder.term(source, [source], 2)) if rng.random() < 0.5 else ""
         yield Step(kind, f"{create} VIEW v0 AS SELECT {names(base.columns)} FROM {source.clause}"
-                         f" WHERE {ringlet_only('allow_filtering = ')}1{condition}")
+                         f" WHERE allow_filtering = 1{condition}")
         schema.tables.append(Table("v0", VIEW, base.partition, base.clustering, base.regular))
 
         events = schema.select(LOCAL)[1]
@@ -146,5 +146,5 @@ class Workload:
 
     def check_tables(self, tables, connection):
         for table in tables:
-            where = ringlet_only(" WHERE allow_filtering = 1") if table.is_ringlet else ""
+            where = " WHERE allow_filtering = 1" if table.is_ringlet else ""
             yield Step(CONTENTS, f"SELECT {names(table.columns)} FROM {table.name}{where}", None, connection)

@@ -219,8 +219,17 @@ class WriteBuilder(QueryBuilder):
 
     # Local tables.
 
+    def draw_local_value(self, column):
+        # Whether a number equals a timestamp, for example, depends on the plan, as docs/sql.md explains. Its text
+        # has the same meaning in every plan.
+        value = self.draw_operand(column, 0.08)
+        return str(value) if column.type.order and isinstance(value, (int, float)) else value
+
     def insert_local(self, table, row_count=None):
-        rows = [f"({self.operands(table.regular, 0.08)})" for _ in range(row_count or self.pick([1, 1, 2, 3]))]
+        rows = []
+        for _ in range(row_count or self.pick([1, 1, 2, 3])):
+            values = [self.emit(lambda column=column: self.draw_local_value(column)) for column in table.regular]
+            rows.append(f"({', '.join(values)})")
         return WRITE, (f"INSERT INTO {table.name}({names(table.regular)}) VALUES"
                        f" {''.join(optional(row + ', ') for row in rows[:-1])}{rows[-1]}")
 
