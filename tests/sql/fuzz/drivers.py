@@ -9,7 +9,7 @@ class Sqlite3Driver:
 
     def __init__(self):
         import sqlite3
-        self.module, self.error, self.version = sqlite3, sqlite3.Error, sqlite3.sqlite_version
+        self.module, self.error, self.version = sqlite3, sqlite3.Error, sqlite3.sqlite_version_info
 
     def open(self, path):
         return self.module.connect(f"file:{path}?vfs={VFS}", uri=True, timeout=0, isolation_level=None,
@@ -24,7 +24,8 @@ class ApswDriver:
 
     def __init__(self):
         import apsw
-        self.module, self.error, self.version = apsw, (apsw.Error, ValueError), apsw.sqlite_lib_version()
+        self.module, self.error = apsw, (apsw.Error, ValueError)  # It passes on the exceptions of SQL functions.
+        self.version = tuple(map(int, apsw.sqlite_lib_version().split(".")))
 
     def open(self, path):
         return self.module.Connection(path, vfs=VFS, statementcachesize=CACHED_STATEMENTS)

@@ -12,6 +12,8 @@ from values import COUNTER, TYPES
 REFUSAL = re.compile("|".join([
     "allow_filtering",  # The plan needs a scan that the statement does not permit.
     "by (their )?partition key",  # A scan of a transactional table inside a transaction.
+    "several keys equal the number",  # A text key is compared with a number, and the plan expects one partition.
+    "collations of a row-value IN",
     "run it again",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
 ]))
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
@@ -111,10 +113,13 @@ class Harness:
     def prepare_ringlet(self, connection):
         connection.enable_load_extension(True)
         connection.load_extension(f"{self.backend.build}/ringlet.so")
+        if self.driver.version < (3, 42):
+            # The Bloom filter of an automatic index loses values that are equal only under a collation.
+            connection.execute("PRAGMA automatic_index = OFF")
         self.backend.prepare_connection(connection)
 
     def prepare_reference(self, connection):
-        connection.execute("PRAGMA automatic_index = OFF")
+        connection.execute("PRAGMA automatic_index = OFF")  # The simpler its plans, the more reliable the reference.
         self.driver.create_function(connection, "reject", reject)
         for type_ in TYPES + [COUNTER]:
             self.driver.create_function(connection, f"as_{type_.identifier}", type_.convert)

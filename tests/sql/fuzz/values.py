@@ -116,8 +116,8 @@ def parse_ascii(value):
 
 
 def parse_boolean(value):
-    if isinstance(value, str) and value.lower() in ("true", "false"):
-        return int(value.lower() == "true")
+    if isinstance(value, str):
+        return {"0": 0, "1": 1, "false": 0, "true": 1}[value.lower()]
     return parse_integer(value, 0, 1)
 
 
