@@ -136,9 +136,9 @@ libnode_la_SOURCES = \
 	node/services.c \
 	node/session/backend.h \
 	node/session/checked_reads.c \
-	node/session/conditional.c \
 	node/session/ddl.c \
 	node/session/ddl.h \
+	node/session/insert_if_absent.c \
 	node/session/on_cluster.c \
 	node/session/on_store.c \
 	node/session/pages.c \

@@ -170,7 +170,16 @@ BASE_MUST int node_txn_begin(struct node_session *session, struct base_err *err)
 BASE_MUST int node_write(struct node_session *session, const struct base_table *table,
                          const struct base_write *what, struct base_buf *current,
                          struct base_err *err);
-bool node_conditions_at_replica(const struct node_session *session);
+/* Writes one mutation, which inserts one row or only the static row, unless that row exists. The
+ * session's transaction must be open. Returns CONDITION, having written nothing, if the row exists.
+ *
+ * With NODE_INSERT_ONLY_ROW the write is applied at once, as a lightweight transaction. Otherwise
+ * it is buffered. With NODE_INSERT_IN_STATEMENT node_txn_apply then tests the row again. If another
+ * session has inserted it meanwhile, that returns CONFLICT if nothing was written, or CONDITION if
+ * a cluster has already stored some of the rows. */
+BASE_MUST int node_insert_if_absent(struct node_session *session, const struct base_table *table,
+                                    const struct base_write *what, enum node_insert_scope scope,
+                                    struct base_err *err);
 BASE_MUST int node_write_start(struct node *node, struct node_async_write *write,
                                struct base_err *err);
 BASE_MUST int node_txn_savepoint(struct node_session *session, int level, struct base_err *err);
@@ -178,10 +187,18 @@ void node_txn_savepoint_release(struct node_session *session, int level);
 /* Undo to the state at savepoint `level` (never announced: to the latest announced below it, or
  * all). The savepoint stays. */
 void node_txn_rollback_to(struct node_session *session, int level);
-/* Before a read of a transactional table: is it within BEGIN … COMMIT, and in another one than the
- * last (`anew`)? What a transaction reads there is looked at again with each of its reads and with
- * its COMMIT: CONFLICT, if another one has changed it. */
-void node_txn_reads(struct node_session *session, bool in_begin, bool anew);
+/* Serializable reads. The session records what it reads from transactional tables, and validates the
+ * record with each further read and at commit. These return CONFLICT if a row has changed.
+ *
+ * `prepare` is called, on the caller's thread, before every access to a transactional table by any
+ * route. It should call the next two functions as needed. Its error refuses the access. */
+void node_session_on_transactional_access(struct node_session *session,
+                                          int (*prepare)(void *ctx, bool writes,
+                                                         struct base_err *err),
+                                          void *ctx);
+void node_txn_set_read_scope(struct node_session *session, enum node_read_scope scope);
+/* Discards the record, because its transaction or statement has ended. node_txn_end does so too. */
+void node_txn_forget_reads(struct node_session *session);
 /* Make it durable as the sync mode says, and visible. On failure it stays open and unapplied.
  * Idempotent: again without new writes does nothing. */
 BASE_MUST int node_txn_apply(struct node_session *session, struct base_err *err);

@@ -23,12 +23,16 @@ libvtab_la_SOURCES = \
 	vtab/request.c \
 	vtab/row.c \
 	vtab/scan.c \
+	vtab/sqlite/boundary.c \
+	vtab/sqlite/boundary.h \
 	vtab/sqlite/collation.c \
 	vtab/sqlite/collation.h \
 	vtab/sqlite/statement.c \
 	vtab/sqlite/statement.h \
 	vtab/sqlite/token.c \
 	vtab/sqlite/token.h \
+	vtab/sqlite/update_from.c \
+	vtab/sqlite/update_from.h \
 	vtab/table.c \
 	vtab/txn.c \
 	vtab/update.c \

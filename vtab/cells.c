@@ -1,4 +1,4 @@
-/* Columns whose cells are not their value.
+/* The rows and cells of a write, built from xUpdate's arguments (update.c).
  *
  * Non-frozen collections and UDTs: a cell an element in the store, one serialized value to the
  * outside (base/row/multicell.h does both ways). Assignment replaces the whole: what was there is
@@ -12,6 +12,7 @@
  * sets a constant adds what the counter lacked of it then. */
 #include "vtab/vtab_private.h"
 
+#include "base/row/index_terms.h"
 #include "base/row/multicell.h"
 #include "base/row/row.h"
 #include "base/schema/schema.h"
@@ -40,9 +41,11 @@ static int put_elements(struct base_row_builder *row, struct base_explode *it,
     }
 }
 
-int vtabi_collection_put(struct base_row_builder *row, const struct base_type *type,
-                         struct base_slice value, const struct base_cell *like,
-                         struct base_err *err)
+/* Assign a serialized value: deletion of what was, then the elements. `like` has column, ts, and
+ * EXPIRING with ttl and expiry (else local_s is now). */
+static int put_collection(struct base_row_builder *row, const struct base_type *type,
+                          struct base_slice value, const struct base_cell *like,
+                          struct base_err *err)
 {
     bool expires = (like->flags & BASE_CELL_EXPIRING) != 0;
     struct base_cell deletion = {.column = like->column,
@@ -60,6 +63,33 @@ int vtabi_collection_put(struct base_row_builder *row, const struct base_type *t
         rc = put_elements(row, &it, &cell, err);
     base_explode_fini(&it);
     return rc;
+}
+
+/* Copies the live cells of a column from the encoded row `from`, keeping their expiry times and
+ * giving them the timestamp `ts`. Returns CORRUPT, NOMEM or LIMIT. */
+static int copy_cells(struct base_row_builder *row, struct base_slice from,
+                      const struct base_column *column, int64_t ts, int64_t now_s)
+{
+    const struct base_cell deletion = {
+        .column = column->id, .ts = ts - 1, .flags = BASE_CELL_COMPLEX_DELETION, .local_s = now_s};
+    bool needs_deletion = base_type_is_multicell(column->type); /* as in an assignment */
+    struct base_row head;
+    struct base_cell cell;
+    int rc = BASE_OK, n = 0;
+    if (!base_row_decode(from, &head))
+        return BASE_E_CORRUPT;
+    struct base_cells it = base_cells_begin(&head);
+    while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
+        if (cell.column < column->id || cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
+            continue;
+        if (needs_deletion)
+            rc = base_row_put_cell(row, &deletion);
+        needs_deletion = false;
+        cell.ts = ts;
+        if (rc == BASE_OK)
+            rc = base_row_put_cell(row, &cell);
+    }
+    return n < 0 ? BASE_E_CORRUPT : rc;
 }
 
 /* Counters. */
@@ -88,8 +118,10 @@ int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table *table, s
     return rc;
 }
 
-int vtabi_counter_difference(const struct vtabi_binding *binding, int column,
-                             struct base_slice before, struct base_buf *value, bool *any)
+/* What a column is set to, in *value, as what is added to it. `before`: those bytes, or empty, in
+ * INSERT. *any: is it more than nothing? */
+static int make_counter_difference(const struct vtabi_binding *binding, int column,
+                                   struct base_slice before, struct base_buf *value, bool *any)
 {
     uint8_t host[16];
     uint64_t old = 0;
@@ -120,4 +152,214 @@ int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv, 
                : base_err_set(err, BASE_E_INVALID,
                               "%s: a row is there as long as it has a counter: give one",
                               table->name);
+}
+
+/* Rows. */
+
+bool vtabi_is_assigned(const struct vtabi_write *w, int column)
+{
+    struct base_sql_value value;
+    if (sqlite3_value_nochange(w->argv[column]))
+        return false;
+    if (BASE_LIKELY(w->image.len == 0))
+        return true;
+    vtabi_value_get(w->argv[column], &value);
+    return !vtabi_image_matches(w->image, column, &value);
+}
+
+int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
+{
+    return base_err_wrap(w->err, rc, "%s.%.*s", w->table->name,
+                         BASE_SLICE_ARG(vtabi_column_name(w->table, column)));
+}
+
+static int64_t expires_s(const struct vtabi_write *w)
+{
+    int64_t at = w->now_s + w->ttl;
+    return at < BASE_EXPIRES_MAX ? at : BASE_EXPIRES_MAX;
+}
+
+/* NULL: nothing in INSERT, a tombstone in UPDATE. */
+static int put_null(struct vtabi_write *w, struct base_row_builder *row,
+                    const struct base_column *c)
+{
+    struct base_cell cell = {
+        .column = c->id, .ts = w->ts, .local_s = w->now_s, .flags = BASE_CELL_DEAD};
+    if (base_type_is_multicell(c->type))
+        cell.flags = BASE_CELL_COMPLEX_DELETION;
+    return base_row_put_cell(row, &cell);
+}
+
+static int put_value(struct vtabi_write *w, struct base_row_builder *row,
+                     const struct base_column *c, struct base_slice value)
+{
+    if (base_type_is_multicell(c->type)) {
+        struct base_cell like = {.column = c->id,
+                                 .ts = w->ts,
+                                 .ttl = w->ttl,
+                                 .local_s = w->ttl ? expires_s(w) : w->now_s,
+                                 .flags = w->ttl ? BASE_CELL_EXPIRING : 0};
+        return put_collection(row, c->type, value, &like, w->err);
+    }
+    if (w->ttl == 0)
+        return base_row_put_value(row, c->id, value);
+    struct base_cell cell = {.column = c->id,
+                             .ts = w->ts,
+                             .ttl = w->ttl,
+                             .local_s = expires_s(w),
+                             .flags = BASE_CELL_EXPIRING,
+                             .value = value};
+    return base_row_put_cell(row, &cell);
+}
+
+static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
+{
+    struct base_buf *value = &w->w->value;
+    bool any;
+    int rc = make_counter_difference(w->binding, column, w->counters, value, &any);
+    const struct base_cell cell = {.column = vtabi_write_column(w, column)->id,
+                                   .ts = w->ts,
+                                   .flags = BASE_CELL_COUNTER,
+                                   .value = base_buf_view(value)};
+    *wrote |= any;
+    return rc == BASE_OK && any ? base_row_put_cell(row, &cell) : rc;
+}
+
+/* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it
+ * wrote something. */
+static int put_column(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
+{
+    const struct base_column *c = vtabi_write_column(w, column);
+    struct base_sql_value sql;
+    struct base_slice value = {0};
+    if (!vtabi_is_assigned(w, column))
+        return BASE_OK;
+    base_buf_reset(&w->w->value);
+    vtabi_value_get(w->argv[column], &sql);
+    if (sql.kind == BASE_SQL_NULL && w->insert)
+        return BASE_OK;
+    if (sql.kind != BASE_SQL_NULL && !base_value_is_sql(c->type, &sql, &value)) {
+        int rc = base_value_from_sql(c->type, &sql, &w->w->value, w->err);
+        if (rc != BASE_OK)
+            return vtabi_wrap_write_error(w, column, rc);
+        value = base_buf_view(&w->w->value);
+    }
+    if (c->type->kind == BASE_TYPE_COUNTER && sql.kind != BASE_SQL_NULL)
+        return put_counter(w, row, column, wrote);
+    *wrote = true;
+    int rc = sql.kind == BASE_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
+    return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
+}
+
+/* All regular or all static columns. */
+static int put_columns(struct vtabi_write *w, struct base_row_builder *row,
+                       enum base_column_kind kind, bool *wrote)
+{
+    int rc = BASE_OK;
+    for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++)
+        if (vtabi_write_column(w, w->binding->cells[i])->kind == kind)
+            rc = put_column(w, row, w->binding->cells[i], wrote);
+    return rc;
+}
+
+/* Writes the regular columns of a row that moves. Those that the statement does not assign are
+ * copied, even if they were added after the virtual table was declared. */
+static int put_moved_columns(struct vtabi_write *w, struct base_row_builder *row, bool *wrote)
+{
+    int rc = BASE_OK;
+    for (uint32_t id = 0; rc == BASE_OK && id < w->binding->id_count; id++) {
+        const struct base_column *c = base_table_column_by_id(w->schema, id);
+        const int column = w->binding->by_id[id];
+        if (!c || c->kind != BASE_COLUMN_REGULAR)
+            continue;
+        rc = column >= 0 && vtabi_is_assigned(w, column)
+                 ? put_column(w, row, column, wrote)
+                 : copy_cells(row, w->old->live.row, c, w->ts, w->now_s);
+    }
+    return rc;
+}
+
+/* Writes the row marker. That of a moved row expires when the old row would have, unless the
+ * statement assigns a TTL. */
+static int put_marker(struct vtabi_write *w, struct base_row_builder *row)
+{
+    int64_t ttl_s = w->ttl ? w->ttl : -1, writetime_us;
+    if (!w->insert && !w->has_ttl && !vtabi_row_times(w->old, w->now_s, &ttl_s, &writetime_us))
+        return BASE_E_CORRUPT;
+    if (ttl_s < 0)
+        return base_row_put_liveness(row, 0, 0);
+    const int32_t ttl = ttl_s < 1 ? 1 : ttl_s > BASE_TTL_MAX ? BASE_TTL_MAX : (int32_t)ttl_s;
+    return base_row_put_liveness(row, ttl, w->now_s + ttl_s); /* the builder caps the time */
+}
+
+int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
+{
+    struct base_row_builder row;
+    *wrote = false;
+    base_buf_reset(&w->w->static_row);
+    if (!w->binding->has_static)
+        return BASE_OK;
+    int rc = base_row_begin(&row, &w->w->static_row, w->ts);
+    if (rc == BASE_OK)
+        rc = put_columns(w, &row, BASE_COLUMN_STATIC, wrote);
+    if (rc == BASE_OK)
+        base_row_end(&row);
+    if (rc == BASE_OK)
+        rc = base_index_check_row(w->schema, base_buf_view(&w->w->static_row), w->err);
+    if (rc != BASE_OK || !*wrote)
+        base_buf_reset(&w->w->static_row);
+    return rc;
+}
+
+int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote)
+{
+    struct base_row_builder row;
+    *wrote = marker;
+    base_buf_reset(&w->w->row);
+    int rc = base_row_begin(&row, &w->w->row, w->ts);
+    if (rc == BASE_OK && marker && !base_table_has_counters(w->schema))
+        rc = put_marker(w, &row);
+    if (rc == BASE_OK && marker && w->conflict == SQLITE_REPLACE)
+        rc = base_row_put_deletion(&row, (struct base_deletion){w->ts - 1, w->now_s});
+    if (rc == BASE_OK && w->w->originals.len)
+        rc = base_row_put_originals(&row, base_buf_view(&w->w->originals));
+    if (rc == BASE_OK)
+        rc = marker && !w->insert ? put_moved_columns(w, &row, wrote)
+                                  : put_columns(w, &row, BASE_COLUMN_REGULAR, wrote);
+    if (rc == BASE_OK)
+        base_row_end(&row);
+    if (rc == BASE_OK)
+        rc = base_index_check_row(w->schema, base_buf_view(&w->w->row), w->err);
+    if (rc != BASE_OK || !*wrote)
+        base_buf_reset(&w->w->row);
+    return rc;
+}
+
+int vtabi_build_row_deletion(struct vtabi_write *w)
+{
+    struct base_row_builder row;
+    base_buf_reset(&w->w->row);
+    base_buf_reset(&w->w->static_row);
+    int rc = base_row_begin(&row, &w->w->row, w->ts);
+    if (rc == BASE_OK)
+        rc = base_row_put_deletion(&row, (struct base_deletion){w->ts, w->now_s});
+    if (rc == BASE_OK)
+        base_row_end(&row);
+    return rc;
+}
+
+int vtabi_build_static_deletion(struct vtabi_write *w)
+{
+    struct base_row_builder row;
+    base_buf_reset(&w->w->row);
+    base_buf_reset(&w->w->static_row);
+    int rc = base_row_begin(&row, &w->w->static_row, w->ts);
+    for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++) {
+        const struct base_column *c = vtabi_write_column(w, w->binding->cells[i]);
+        if (c->kind == BASE_COLUMN_STATIC)
+            rc = put_null(w, &row, c);
+    }
+    if (rc == BASE_OK)
+        base_row_end(&row);
+    return rc;
 }

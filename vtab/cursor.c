@@ -19,6 +19,7 @@
 #include "vtab/ahead.h"
 
 #define AHEAD_MAX 16
+#define LOOKUP_TRIES_MAX 100 /* of an IN on a transactional table that others keep changing */
 
 /* The read of one part: a partition, a row, or the whole table. Its memory stays for the next. */
 struct part_read {
@@ -36,6 +37,7 @@ struct cursor {
     unsigned open_at, open_count;
     struct base_read cmd; /* what all parts have in common */
     uint32_t *columns;    /* in it: as many as the binding may have */
+    uint64_t *fetched;    /* by declared column: the number of the last row it was fetched for */
     struct vtabi_plan plan;
     struct vtabi_request request;
     size_t next_part;
@@ -136,7 +138,9 @@ static void cursor_unbind(struct cursor *c)
     drop_caches(c);
     vtabi_row_fini(&c->row);
     sqlite3_free(c->columns);
+    sqlite3_free(c->fetched);
     c->columns = NULL;
+    c->fetched = NULL;
     vtabi_binding_release(c->binding);
     c->binding = NULL;
 }
@@ -165,6 +169,8 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     }
     if (next == c)
         table->newest_cursor = NULL;
+    if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
+        vtabi_txn_end_statement(c->link);
     c->filter_calls = 0;
     cursor_detach(c);
     if (table->spare_cursor)
@@ -186,11 +192,14 @@ static int cursor_bind(struct cursor *c, struct base_err *err)
         if (rc != BASE_OK)
             return base_err_set(err, rc, "out of memory");
         c->columns = sqlite3_malloc64((table->binding->id_count + 1) * sizeof *c->columns);
-        if (!c->columns) {
-            vtabi_row_fini(&c->row);
+        const size_t fetched_size = ((size_t)table->column_key + 1) * sizeof *c->fetched;
+        c->fetched = sqlite3_malloc64(fetched_size);
+        c->binding = vtabi_binding_acquire(table->binding);
+        if (!c->columns || !c->fetched) {
+            cursor_unbind(c);
             return base_err_no_memory(err, NULL);
         }
-        c->binding = vtabi_binding_acquire(table->binding);
+        memset(c->fetched, 0, fetched_size);
     }
     if (c->link != table->link) {
         cursor_detach(c);
@@ -350,12 +359,9 @@ static void limit_rows(struct cursor *c)
         c->cmd.row_limit = 1;
 }
 
-/* Open the reads of the next parts, as many as may be under way at once. */
-static int read_open(struct cursor *c, struct base_err *err)
+/* Opens the reads of the next parts until `ahead` of them are open. */
+static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
 {
-    unsigned ahead = c->expected_rows == UINT64_MAX ? node_reads_ahead(c->link->session) : 1;
-    if (BASE_UNLIKELY(c->binding->table->options.transactional))
-        vtabi_txn_reads(c->link);
     limit_rows(c);
     while (c->open_count < ahead && c->open_count < AHEAD_MAX) {
         struct part_read *part = &c->reads[(c->open_at + c->open_count) % AHEAD_MAX];
@@ -368,6 +374,38 @@ static int read_open(struct cursor *c, struct base_err *err)
         c->open_count++;
     }
     return BASE_OK;
+}
+
+/* Opens the reads of rows that are looked up by their whole primary key in a transactional table.
+ * They are validated together before any row is returned, so if they are the first reads of an
+ * autocommit SELECT, a conflict among them can be retried here. */
+static int open_transactional_lookups(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_link *link = c->link;
+    const bool is_first = link->recorded != NODE_READS_STATEMENT && c->next_part == 0;
+    link->is_looking_up_rows = true;
+    int rc = open_parts(c, AHEAD_MAX, err);
+    for (int tries = 1; rc == BASE_E_CONFLICT && is_first &&
+                        link->recorded == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
+         tries++) {
+        close_reads(c);
+        c->next_part = 0;
+        base_err_clear(err);
+        rc = open_parts(c, AHEAD_MAX, err);
+    }
+    link->is_looking_up_rows = false;
+    return rc;
+}
+
+/* Opens as many reads as are worth having in flight. */
+static int read_open(struct cursor *c, struct base_err *err)
+{
+    const struct base_table *table = c->binding->table;
+    if (BASE_UNLIKELY(table->options.transactional) && c->plan.kind == VTABI_PLAN_PARTITION &&
+        c->plan.prefix_count == table->clustering_count)
+        return open_transactional_lookups(c, err);
+    return open_parts(c, c->expected_rows == UINT64_MAX ? node_reads_ahead(c->link->session) : 1,
+                      err);
 }
 
 /* k without a clustering key is the row of a partition that has only static values. */
@@ -539,6 +577,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         rc = ask_ahead(c, idx_num, idx_str, &err);
     if (rc == BASE_OK) {
         table->scan_consistency = c->consistency;
+        table->updates_from = false;
         c->eof = false;
         rc = advance(c, &err);
     }
@@ -574,20 +613,18 @@ int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
 
 /* Columns. */
 
-static int times_column(struct cursor *c, sqlite3_context *context, bool want_ttl,
-                        struct base_err *err)
+/* Returns the value of the hidden column ttl or writetime. */
+static int get_time(struct cursor *c, bool want_ttl, struct base_sql_value *out,
+                    struct base_err *err)
 {
     int64_t ttl_s, writetime_us;
-    if (c->now_s == 0) {
+    if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
-        table_of(c)->scan_s = c->now_s;
-    }
     if (!vtabi_row_times(&c->row, c->now_s, &ttl_s, &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: damaged row", table_of(c)->name);
-    if (want_ttl && ttl_s >= 0)
-        sqlite3_result_int64(context, ttl_s);
-    if (!want_ttl && writetime_us > BASE_TS_UNKNOWN)
-        sqlite3_result_int64(context, writetime_us);
+    const bool is_known = want_ttl ? ttl_s >= 0 : writetime_us > BASE_TS_UNKNOWN;
+    *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
+                                   .integer = want_ttl ? ttl_s : writetime_us};
     return BASE_OK;
 }
 
@@ -611,12 +648,13 @@ static int key_column(struct cursor *c, sqlite3_context *context, struct base_er
     return rc;
 }
 
-static int hidden_column(struct cursor *c, sqlite3_context *context, int column,
-                         struct base_err *err)
+/* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden. */
+static int get_value(struct cursor *c, int column, struct base_sql_value *out, struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
-    if (column == table->column_key)
-        return key_column(c, context, err);
+    const int index = column - table->column_first;
+    if (index >= 0 && index < table->column_count)
+        return vtabi_row_sql(&c->row, c->binding->columns[index], out, err);
     int kind = 0;
     while (kind < VTABI_HIDDEN_KINDS && table->hidden[kind][0] != column &&
            table->hidden[kind][1] != column)
@@ -624,32 +662,52 @@ static int hidden_column(struct cursor *c, sqlite3_context *context, int column,
     BASE_ASSERT(kind < VTABI_HIDDEN_KINDS);
     switch ((enum vtabi_hidden)kind) {
     case VTABI_ALLOW_FILTERING:
-        sqlite3_result_int(context, 1);
+        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER, .integer = 1};
         return BASE_OK;
     case VTABI_CONSISTENCY:
+        *out = (struct base_sql_value){.kind = BASE_SQL_NULL};
         if (c->consistency_value)
-            sqlite3_result_value(context, c->consistency_value);
+            vtabi_value_get(c->consistency_value, out);
         return BASE_OK;
     default:
-        return times_column(c, context, kind == VTABI_TTL, err);
+        return get_time(c, kind == VTABI_TTL, out, err);
     }
+}
+
+/* Returns the row image (vtab/sqlite/update_from.h). SQLite fetches this column after all that it
+ * describes. */
+static int image_column(struct cursor *c, sqlite3_context *context, struct base_err *err)
+{
+    const int count = table_of(c)->column_image;
+    const size_t size = (size_t)count * VTABI_IMAGE_ENTRY_LEN;
+    uint8_t *image = sqlite3_malloc64(size);
+    int rc = BASE_OK;
+    if (!image)
+        return base_err_no_memory(err, NULL);
+    memset(image, 0, size);
+    for (int column = 0; rc == BASE_OK && column < count; column++) {
+        struct base_sql_value value;
+        if (c->fetched[column] == c->row.number &&
+            (rc = get_value(c, column, &value, err)) == BASE_OK)
+            vtabi_image_put(&value, image + (size_t)column * VTABI_IMAGE_ENTRY_LEN);
+    }
+    sqlite3_result_blob64(context, image, size, sqlite3_free);
+    return rc;
 }
 
 static int column_slow(struct cursor *c, sqlite3_context *context, int column)
 {
     const struct vtabi_table *table = table_of(c);
+    struct base_sql_value value;
     struct base_err err;
     int rc;
-    int index = column - table->column_first;
     err.text[0] = 0;
-    if (index >= 0 && index < table->column_count) {
-        struct base_sql_value value;
-        rc = vtabi_row_sql(&c->row, c->binding->columns[index], &value, &err);
-        if (rc == BASE_OK)
-            vtabi_value_result(context, &value);
-    } else {
-        rc = hidden_column(c, context, column, &err);
-    }
+    if (column == table->column_key)
+        rc = key_column(c, context, &err);
+    else if (column == table->column_image)
+        rc = image_column(c, context, &err);
+    else if ((rc = get_value(c, column, &value, &err)) == BASE_OK)
+        vtabi_value_result(context, &value);
     return rc == BASE_OK ? SQLITE_OK : vtabi_fail(c->base.pVtab, rc, &err);
 }
 
@@ -658,8 +716,11 @@ int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
     struct cursor *c = (struct cursor *)cursor;
     const struct vtabi_table *table = table_of(c);
     int index = column - table->column_first;
-    if (table->joined && sqlite3_vtab_nochange(context))
-        return SQLITE_OK; /* UPDATE will not write it */
+    if (table->joined) {
+        if (sqlite3_vtab_nochange(context))
+            return SQLITE_OK; /* UPDATE will not write it */
+        c->fetched[column] = c->row.number;
+    }
     if (BASE_LIKELY(index >= 0 && index < table->column_count &&
                     vtabi_row_quick(&c->row, c->binding->columns[index], context)))
         return SQLITE_OK;

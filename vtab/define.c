@@ -316,7 +316,7 @@ static int name_allow_filtering(struct vtabi_table *table, const struct vtabi_de
 }
 
 /* past this, colUsed cannot tell allow_filtering unless it comes first */
-#define WIDE_COLUMNS (62 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
+#define WIDE_COLUMNS (61 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
 
 int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *columns, int count,
                   struct base_err *err)
@@ -339,6 +339,11 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
     }
     if (rc == BASE_OK && !wide)
         rc = put_hidden(table, columns, count, &next, &sql);
+    table->column_image = next++;
+    if (rc == BASE_OK)
+        rc = put_free_name(columns, count, "ringlet_row_image", &sql);
+    if (rc == BASE_OK)
+        rc = base_buf_printf(&sql, " BLOB HIDDEN, ");
     table->column_key = next;
     if (rc == BASE_OK)
         rc = put_free_name(columns, count, "ringlet_key", &sql);
@@ -421,6 +426,7 @@ int vtabi_shadow_create(const struct vtabi_table *table, const struct vtabi_decl
     if (rc == BASE_OK)
         rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" DEFINITION, table->schema,
                         table->name);
+    const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         const bool is_text = strcmp(columns[i].sql_type, "TEXT") == 0;
         rc = vtabi_exec(db, err, "INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', '%q%q')",
@@ -428,6 +434,7 @@ int vtabi_shadow_create(const struct vtabi_table *table, const struct vtabi_decl
                         is_text ? TEXT_COLLATE : columns[i].sql_type,
                         is_text ? columns[i].collation : "");
     }
+    sqlite3_set_last_insert_rowid(db, last_rowid);
     return rc;
 }
 

@@ -60,7 +60,6 @@ void vtabi_host_release(void *arg)
         link_close(link);
         if (link->temporary && !forked)
             (void)rmdir(link->dir); /* gone with the node, unless it never opened */
-        sqlite3_free(link->levels);
         sqlite3_free(link->dir);
         sqlite3_free(link);
     }
@@ -171,6 +170,14 @@ static int resolve_dir(struct vtabi_host *host, const char *schema, struct base_
     return *out ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
+/* Returns true if both paths name the same directory, however they are spelled. */
+static bool is_same_directory(const char *a, const char *b)
+{
+    struct stat x, y;
+    return strcmp(a, b) == 0 ||
+           (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
+}
+
 int vtabi_host_link(struct vtabi_host *host, const char *schema, struct base_slice node_dir,
                     struct vtabi_link **out, struct base_err *err)
 {
@@ -181,7 +188,8 @@ int vtabi_host_link(struct vtabi_host *host, const char *schema, struct base_sli
     if (rc != BASE_OK)
         return rc;
     for (struct vtabi_link *link = host->links; link; link = link->next) {
-        if (link->contacts == contacts && strcmp(link->dir, dir) == 0) {
+        if (link->contacts == contacts &&
+            (contacts ? strcmp(link->dir, dir) == 0 : is_same_directory(link->dir, dir))) {
             sqlite3_free(dir);
             *out = link;
             return BASE_OK;
@@ -265,13 +273,10 @@ static bool is_store_of(const struct vtabi_link *link, const char *schema)
 {
     const char *file = sqlite3_db_filename(link->host->db, schema);
     char path[4096];
-    struct stat expected, actual;
     if (link->contacts || !file || !file[0] ||
         snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) >= (int)sizeof path)
         return false;
-    return strcmp(path, link->dir) == 0 ||
-           (stat(path, &expected) == 0 && stat(link->dir, &actual) == 0 &&
-            expected.st_dev == actual.st_dev && expected.st_ino == actual.st_ino);
+    return is_same_directory(path, link->dir);
 }
 
 /* Applies rules 1 and 2. Returns the database that makes the link read-only, or NULL. */
@@ -381,6 +386,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         return rc;
     }
     node_session_on_interrupt(session, is_interrupted, link->host);
+    node_session_on_transactional_access(session, vtabi_txn_prepare_access, link);
     node_session_on_write(session, check_write, link);
     rc = node_wait_ready(session, err);
     if (rc != BASE_OK) {

@@ -610,7 +610,6 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
      * same. */
     if (vtabi_table_bind(table, NULL) == BASE_OK)
         p.binding = table->binding;
-    vtabi_txn_prepared(table);
     if (p.binding) {
         bool keyed = plan_key(&p) || plan_partition(&p);
         p.notes.allows_filtering = allows_filtering(&p);

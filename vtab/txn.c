@@ -6,25 +6,56 @@
  *    counting begins when a table that was counted comes again. Applying twice does nothing the
  *    second time.
  * 3. A created table takes part without xBegin.
- * 4. A savepoint is announced to each table apart, when it is opened or when the table joins;
- *    levels announced already must not move. xRollbackTo may name a level never announced: node
- *    undoes all since the one below. */
+ * 4. A savepoint is announced to each table separately, when it is opened or when the table joins,
+ *    and a joining table hears only of the innermost one. A level at or below one that is known
+ *    must not be set again. xRollbackTo may name a level that was never announced: the session then
+ *    undoes everything since the one below.
+ * 5. No table hears of a transaction that only reads. Its end matters for transactional tables,
+ *    whose reads the session records, and is detected by a marker (vtab/sqlite/boundary.h). */
 #include "vtab/vtab_private.h"
 
 #include <unistd.h>
+
+static void forget_reads(struct vtabi_link *link)
+{
+    if (link->session && !node_is_forked(link->node))
+        node_txn_forget_reads(link->session);
+    link->recorded = NODE_READS_SEPARATE;
+}
+
+void vtabi_txn_end_statement(struct vtabi_link *link)
+{
+    if (link->recorded == NODE_READS_STATEMENT && !link->joined_count)
+        forget_reads(link);
+}
+
+/* Discards the reads of a read-only transaction if it has ended since they were made. */
+static void forget_ended_reads(struct vtabi_host *host)
+{
+    if (!host->marker.is_set ||
+        (!sqlite3_get_autocommit(host->db) && !vtabi_marker_has_ended(&host->marker, host->db)))
+        return;
+    host->marker.is_set = false;
+    for (struct vtabi_link *link = host->links; link; link = link->next)
+        if (!link->joined_count)
+            forget_reads(link);
+}
 
 int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link = table->link;
     if (table->joined)
         return BASE_OK;
+    forget_ended_reads(link->host);
+    vtabi_txn_end_statement(link);
     int rc = node_txn_begin(link->session, err);
     if (rc != BASE_OK)
         return rc;
     if (link->joined_count++ == 0) {
         link->synced_count = 0;
         link->sync_round = 1;
-        link->level_count = 0;
+        link->savepoint_count = 0;
+        link->has_updated = false;
     }
     table->joined = true;
     table->wrote = false;
@@ -46,24 +77,61 @@ void vtabi_txn_leave(struct vtabi_table *table)
         link->synced_count--;
     if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
         node_txn_end(link->session);
-        link->level_count = 0;
+        link->recorded = NODE_READS_SEPARATE;
     }
 }
 
-/* SQLite tells no virtual table when a transaction that only reads begins or ends. But a statement
- * that is prepared within BEGIN before anything was read is the first of a new one. */
-void vtabi_txn_prepared(struct vtabi_table *table)
+/* Joins the link to SQLite's transaction with a write that changes nothing. This locks the main
+ * database and resets changes(), so it is the last resort. */
+static int enlist(struct vtabi_link *link, struct base_err *err)
 {
-    sqlite3 *db = table->host->db;
-    if (table->link && !table->link->joined_count && !sqlite3_get_autocommit(db) &&
-        sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE)
-        table->link->begun = true;
+    link->host->enlisting = link;
+    int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
+    link->host->enlisting = NULL;
+    if (rc == BASE_OK && !link->joined_count)
+        rc = base_err_set(err, BASE_E_EXISTS, "a table named ringlet_enlist hides ours: rename it");
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
 }
 
-void vtabi_txn_reads(struct vtabi_link *link)
+/* One commit cannot validate reads in two stores atomically. */
+static int check_single_store(const struct vtabi_link *link, struct base_err *err)
 {
-    node_txn_reads(link->session, !sqlite3_get_autocommit(link->host->db), link->begun);
-    link->begun = false;
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next)
+        if (other != link && other->recorded >= NODE_READS_TRANSACTION)
+            return base_err_set(err, BASE_E_INVALID,
+                                "a transaction cannot use transactional tables of both %s and %s: "
+                                "if they are the same cluster, spell its address the same way",
+                                other->dir, link->dir);
+    return BASE_OK;
+}
+
+int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    const bool autocommit = sqlite3_get_autocommit(host->db);
+    forget_ended_reads(host);
+    if (autocommit && !link->joined_count) {
+        const bool is_lookup = link->is_looking_up_rows;
+        link->recorded = is_lookup ? NODE_READS_STATEMENT : link->recorded;
+        node_txn_set_read_scope(link->session,
+                                is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
+        return BASE_OK;
+    }
+    vtabi_txn_end_statement(link);
+    int rc = check_single_store(link, err);
+    if (rc == BASE_OK && !link->joined_count && writes)
+        rc = enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
+    if (rc != BASE_OK)
+        return rc;
+    if (!link->joined_count && vtabi_marker_is_ambiguous(host->db))
+        (void)!enlist(link, NULL); /* if this fails, the marker is not exact */
+    if (!link->joined_count)
+        vtabi_marker_set(&host->marker, host->db);
+    link->recorded = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
+                                                                 : NODE_READS_UNKNOWN_START;
+    node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded);
+    return BASE_OK;
 }
 
 int vtabi_txn_begin(sqlite3_vtab *vtab)
@@ -121,21 +189,11 @@ int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct vtabi_link *link = table->link;
     struct base_err err = {0};
-    if (!table->joined)
+    if (!table->joined || level < link->savepoint_count)
         return SQLITE_OK;
-    if (link->level_count && link->levels[link->level_count - 1] >= level)
-        return SQLITE_OK;
-    if (link->level_count == link->level_cap) {
-        size_t cap = link->level_cap ? 2 * link->level_cap : 8;
-        int *levels = sqlite3_realloc64(link->levels, cap * sizeof levels[0]);
-        if (!levels)
-            return SQLITE_NOMEM;
-        link->levels = levels;
-        link->level_cap = cap;
-    }
     int rc = node_txn_savepoint(link->session, level, &err);
     if (rc == BASE_OK)
-        link->levels[link->level_count++] = level;
+        link->savepoint_count = level + 1;
     return vtabi_fail(vtab, rc, &err);
 }
 
@@ -145,8 +203,8 @@ int vtabi_txn_release(sqlite3_vtab *vtab, int level)
     struct vtabi_link *link = table->link;
     if (!table->joined)
         return SQLITE_OK;
-    while (link->level_count && link->levels[link->level_count - 1] >= level)
-        link->level_count--;
+    if (link->savepoint_count > level)
+        link->savepoint_count = level;
     node_txn_savepoint_release(link->session, level);
     return SQLITE_OK;
 }
@@ -157,9 +215,87 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
     struct vtabi_link *link = table->link;
     if (!table->joined)
         return SQLITE_OK;
-    while (link->level_count && link->levels[link->level_count - 1] > level)
-        link->level_count--;
+    if (link->savepoint_count > level + 1)
+        link->savepoint_count = level + 1;
     table->host->write_count++;
     node_txn_rollback_to(link->session, level);
     return SQLITE_OK;
+}
+
+/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting to the transaction,
+ * for which it uses the transaction fields of a struct vtabi_table. */
+
+static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *argv,
+                          sqlite3_vtab **out, char **message)
+{
+    (void)argc, (void)argv, (void)message;
+    int rc = sqlite3_declare_vtab(db, "CREATE TABLE x(unused)");
+    if (rc == SQLITE_OK)
+        rc = sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
+    struct vtabi_table *table = rc == SQLITE_OK ? sqlite3_malloc64(sizeof *table) : NULL;
+    if (!table)
+        return rc == SQLITE_OK ? SQLITE_NOMEM : rc;
+    *table = (struct vtabi_table){.host = host};
+    vtabi_host_acquire(host);
+    *out = &table->base;
+    return SQLITE_OK;
+}
+
+static int enlist_disconnect(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    vtabi_txn_leave(table);
+    vtabi_host_release(table->host);
+    sqlite3_free(table);
+    return SQLITE_OK;
+}
+
+static int enlist_begin(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    table->link = table->host->enlisting;
+    int rc = table->link ? vtabi_txn_join(table, &err)
+                         : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is internal");
+    return vtabi_fail(vtab, rc, &err);
+}
+
+static int enlist_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    (void)vtab, (void)info;
+    return SQLITE_OK;
+}
+
+/* The statement in enlist() neither reads nor changes a row, and no other is supported. */
+static int enlist_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
+{
+    (void)vtab, (void)out;
+    return SQLITE_MISUSE;
+}
+
+static int enlist_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    (void)vtab, (void)argc, (void)argv, (void)rowid;
+    return SQLITE_MISUSE;
+}
+
+int vtabi_txn_register(struct vtabi_host *host)
+{
+    static const sqlite3_module module = {
+        .iVersion = 2,
+        .xConnect = enlist_connect,
+        .xBestIndex = enlist_best_index,
+        .xDisconnect = enlist_disconnect,
+        .xOpen = enlist_open,
+        .xUpdate = enlist_update,
+        .xBegin = enlist_begin,
+        .xSync = vtabi_txn_sync,
+        .xCommit = vtabi_txn_commit,
+        .xRollback = vtabi_txn_rollback,
+        .xSavepoint = vtabi_txn_savepoint,
+        .xRelease = vtabi_txn_release,
+        .xRollbackTo = vtabi_txn_rollback_to,
+    };
+    vtabi_host_acquire(host);
+    return sqlite3_create_module_v2(host->db, "ringlet_enlist", &module, host, vtabi_host_release);
 }

@@ -19,6 +19,8 @@
 #include "base/type/type.h"
 #include "node/client.h"
 #include "vtab/plan.h"
+#include "vtab/sqlite/boundary.h"
+#include "vtab/sqlite/update_from.h"
 
 struct base_column;
 struct base_schema;
@@ -48,10 +50,12 @@ struct vtabi_link {
     unsigned cursor_count;        /* cursors that hold a read of this session */
     struct node_read *spare_read; /* a closed cursor's, for the next one */
     /* The transaction that all tables of the link share (txn.c). */
-    bool begun; /* one began since the last read, as far as SQLite lets us see */
     unsigned joined_count, synced_count, sync_round;
-    int *levels; /* announced savepoints, ascending */
-    size_t level_count, level_cap;
+    int savepoint_count; /* SQLite's savepoints 0 to this minus 1 are known to the session */
+    bool has_updated;    /* xUpdate has been called in this transaction */
+    /* Reads of transactional tables (txn.c). */
+    enum node_read_scope recorded; /* the scope of the reads that the session may have recorded */
+    bool is_looking_up_rows;       /* a cursor is opening a read by whole primary key */
 };
 
 /* What ringlet_connect may be told, in this order: secret_file=, cacert=, cert=, key=. */
@@ -76,11 +80,13 @@ struct vtabi_host {
     char *connect_options[VTABI_CONNECT_OPTIONS];
     int consistency;
     bool unlogged;
-    bool prefetches_joins;             /* set by ringlet_join_prefetch() */
-    int encoding;                      /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
-    uint64_t uuid_ticks;               /* the last timeuuid's time */
-    int64_t probed_us;                 /* when an interrupt was last looked for */
-    uint64_t write_count;              /* what may have changed rows of any table, until now */
+    struct vtabi_marker marker;   /* of the explicit transaction that last read without writing */
+    struct vtabi_link *enlisting; /* the link that ringlet_enlist is about to join */
+    bool prefetches_joins;        /* set by ringlet_join_prefetch() */
+    int encoding;                 /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
+    uint64_t uuid_ticks;          /* the last timeuuid's time */
+    int64_t probed_us;            /* when an interrupt was last looked for */
+    uint64_t write_count;         /* what may have changed rows of any table, until now */
     struct vtabi_rehearsal *rehearsal; /* the statement that runs is one (ahead.h) */
 };
 
@@ -139,6 +145,7 @@ struct vtabi_table {
     const struct vtabi_declared *declared; /* the same columns with their types and collations */
     int column_count;
     int column_first; /* declared index of the first user column */
+    int column_image; /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
     int column_key;
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1: no such column */
     struct base_slice allow_name;                       /* "allow_filtering", or the long one */
@@ -146,9 +153,10 @@ struct vtabi_table {
     bool joined, wrote;
     bool may_write; /* the read-only check passed for the current transaction */
     unsigned sync_round;
-    /* The latest scan's consistency level and start, for the writes that follow it. */
-    int scan_consistency;
-    int64_t scan_s;
+    int scan_consistency; /* of the latest scan, for the writes that follow it */
+    /* UPDATE ... FROM: whether it has begun to write since the latest scan, and which rows. */
+    bool updates_from;
+    struct vtabi_key_set updated_keys;
     struct vtabi_writer writer;
     struct cursor *spare_cursor;  /* a closed one: statements that run again allocate nothing */
     struct cursor *newest_cursor; /* the one opened last, if it is open */
@@ -419,20 +427,48 @@ BASE_MUST bool vtabi_row_times(struct vtabi_row *row, int64_t now_s, int64_t *tt
 
 /* cells.c. */
 
-/* Assign a serialized value: deletion of what was, then the elements. `like` has column, ts, and
- * EXPIRING with ttl and expiry (else local_s is now). */
-BASE_MUST int vtabi_collection_put(struct base_row_builder *row, const struct base_type *type,
-                                   struct base_slice value, const struct base_cell *like,
-                                   struct base_err *err);
+/* One call of xUpdate. */
+struct vtabi_write {
+    struct vtabi_table *table;
+    const struct vtabi_binding *binding;
+    const struct base_table *schema;
+    struct vtabi_writer *w;
+    sqlite3_value **argv; /* the new row's values by declared column, or NULL (DELETE) */
+    bool insert;
+    struct base_slice image;     /* UPDATE ... FROM: the row as the statement read it, or empty */
+    bool has_ttl, has_writetime; /* the statement assigns the hidden column */
+    int conflict;                /* SQLite's: SQLITE_REPLACE, … */
+    int64_t ts, now_s;
+    int32_t ttl;
+    int consistency;
+    struct vtabi_row *old;      /* the row as it is, when it was read */
+    struct base_slice counters; /* cells.c: as they were; empty: INSERT */
+    struct base_err *err;
+    int sqlite; /* SQLite's code when it is not what the error's code says */
+};
+
+static inline const struct base_column *vtabi_write_column(const struct vtabi_write *w, int column)
+{
+    return w->binding->columns[column - w->table->column_first];
+}
+
+/* Returns true if the statement gives the declared column a value. */
+bool vtabi_is_assigned(const struct vtabi_write *w, int column);
+/* Prefixes the error's text with "table.column: " and returns rc. */
+int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
+/* These build w->w->row or w->w->static_row from the assigned columns. They set *wrote, and leave
+ * the buffer empty if there is nothing to write. With `marker` the row is a whole new one: that of
+ * an INSERT, or w->old under a new key. */
+BASE_MUST int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote);
+BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
+/* These build the tombstones for a row, and for a partition's static values. */
+BASE_MUST int vtabi_build_row_deletion(struct vtabi_write *w);
+BASE_MUST int vtabi_build_static_deletion(struct vtabi_write *w);
 
 /* Behind the key of a row with counters (ringlet_key) is what they were: so many bytes; else 0. */
 size_t vtabi_counters_len(const struct vtabi_binding *binding);
 BASE_MUST int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table *table,
                                  struct base_buf *out, struct base_err *err);
-/* What a column is set to, in *value, as what is added to it. `before`: those bytes, or empty, in
- * INSERT. *any: is it more than nothing? */
-BASE_MUST int vtabi_counter_difference(const struct vtabi_binding *binding, int column,
-                                       struct base_slice before, struct base_buf *value, bool *any);
 /* May this be inserted? INVALID. */
 BASE_MUST int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv,
                                    int conflict, struct base_err *err);
@@ -445,9 +481,12 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
 
 BASE_MUST int vtabi_txn_join(struct vtabi_table *table, struct base_err *err);
 void vtabi_txn_leave(struct vtabi_table *table);
-/* A statement about the table is prepared; one is about to read a transactional table. */
-void vtabi_txn_prepared(struct vtabi_table *table);
-void vtabi_txn_reads(struct vtabi_link *link);
+/* The callback for node_session_on_transactional_access. `link` is a struct vtabi_link. */
+BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
+/* Discards the reads that an autocommit SELECT has recorded. Call it when the statement ends. */
+void vtabi_txn_end_statement(struct vtabi_link *link);
+/* Registers the module ringlet_enlist. Returns an SQLite result code. */
+int vtabi_txn_register(struct vtabi_host *host);
 int vtabi_txn_begin(sqlite3_vtab *vtab);
 int vtabi_txn_sync(sqlite3_vtab *vtab);
 int vtabi_txn_commit(sqlite3_vtab *vtab);

@@ -13,6 +13,7 @@
 #include "base/schema/schema.h"
 #include "catalog/catalog.h"
 #include "cql/core/execution.h"
+#include "node/core/types.h"
 
 struct base_fs;
 struct base_log;
@@ -311,13 +312,21 @@ struct nodei_txn {
     size_t mark_count, mark_cap;
     struct lsm_overlay *overlay; /* NULL until something is read inside */
     size_t overlay_upto;         /* bytes of buf that it holds */
+    /* Offsets in buf of the inserts that require their row to be absent (insert_if_absent.c). */
+    size_t *guards;
+    size_t guard_count, guard_cap;
+    int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
 };
 
 struct node_session {
     struct node *node;
     struct nodei_checked_reads *checked; /* node/session/checked_reads.c; NULL: none */
-    bool in_begin;                       /* within BEGIN … COMMIT of SQL */
-    struct node_session *prev, *next;    /* node->sessions */
+    enum node_read_scope read_scope;
+    /* Set by node_session_on_transactional_access; may be NULL. */
+    int (*before_transactional)(void *ctx, bool writes, struct base_err *err);
+    void *before_transactional_ctx;
+    struct node_read *existence_read; /* of conditional inserts; kept for its memory */
+    struct node_session *prev, *next; /* node->sessions */
     /* 0: outside of the store; else 1 + the epoch the session saw when it went in. */
     _Atomic uint64_t inside;
     struct nodei_table_ref refs[NODEI_TABLE_REFS];

@@ -83,4 +83,23 @@ struct node_admin_command {
     const char *help;             /* more lines, or "" */
 };
 
+/* Where a conditional insert stands in its SQL transaction (node_insert_if_absent). */
+enum node_insert_scope {
+    NODE_INSERT_ONLY_ROW,       /* the only write of an autocommit statement */
+    NODE_INSERT_IN_STATEMENT,   /* one of several writes of an autocommit statement */
+    NODE_INSERT_IN_TRANSACTION, /* inside BEGIN ... COMMIT */
+};
+
+/* Which reads of transactional tables must observe the same moment (node_txn_set_read_scope). While
+ * the session's transaction is open, all of them must. */
+enum node_read_scope {
+    NODE_READS_SEPARATE,    /* none: each partition is read at its own moment */
+    NODE_READS_STATEMENT,   /* the first NODE_STATEMENT_READS_MAX reads of an autocommit SELECT */
+    NODE_READS_TRANSACTION, /* all reads since node_txn_forget_reads */
+    /* The same, but the caller may have missed the end of a transaction. The reads are therefore
+     * forgotten once they have caused an error, which is always the retryable CONFLICT. */
+    NODE_READS_UNKNOWN_START,
+};
+enum { NODE_STATEMENT_READS_MAX = 16 };
+
 #endif

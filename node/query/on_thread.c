@@ -416,6 +416,11 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     begin(query, values, value_count, options);
     if (!options->paging_state.len || !query->executed)
         query->is_sent = query->is_foreign || goes_there(query);
+    const struct base_table *table = query->is_foreign ? NULL : cql_prepared_table(query->prepared);
+    if (query->is_sent && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
+        rc = nodei_refuse_unchecked(query->client.session, table, "CQL over cassandra://", err);
+    if (rc != BASE_OK)
+        return rc;
     if (query->is_foreign && query->client.session->txn.open &&
         cql_prepared_kind(query->prepared) != CQL_SELECT) {
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,

@@ -21,6 +21,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
+#include "node/session/session.h"
 
 enum {
     PARTS = 128,
@@ -278,6 +279,8 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     const struct base_table *table = cql_prepared_table(node_query_prepared(query));
     rc = table ? put_text(scan, table)
                : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
+    if (rc == BASE_OK)
+        rc = nodei_refuse_unchecked(scan->session, table, "ringlet_scan", err);
     node_query_free(query);
     if (rc == BASE_OK)
         rc = node_query_prepare(scan->session, base_buf_view(&scan->text), &query, err);

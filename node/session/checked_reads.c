@@ -1,23 +1,29 @@
-/* Transactions of SQL over transactional tables: what one has read is looked at again whenever it
- * reads more, and with its COMMIT, each time at one moment (base/row/transaction.h). If something
- * has changed it cannot go on: another one came first.
+/* Read validation (optimistic concurrency control) for SQL transactions on transactional tables.
+ * The session records a digest of each read. Every further read, and the commit, repeats all
+ * recorded reads in one atomic round (base/row/transaction.h) and fails with CONFLICT if a digest
+ * has changed.
  *
  * Invariants:
- *  1. All that a transaction has been shown of transactional tables was so at one moment: that of
- *     its last read, and of its COMMIT, if it writes.
- *  2. After a conflict nothing more is read or written until the transaction ends. One that has not
- *     written yet begins anew at once: SQLite says nothing of its end.
- *  3. A read is remembered as a peer would be asked for it: without filters and columns. So rows
- *     may count that the statement did not show. */
+ *  1. Everything that a transaction has read by partition key was true at one moment: that of its
+ *     last read, or of its commit if it writes.
+ *  2. After a conflict nothing more is read or written until the transaction ends. If the end is
+ *     not known (NODE_READS_UNKNOWN_START), the record is discarded instead.
+ *  3. A read is recorded as it would be sent to a replica, without filters and column selection.
+ *     Rows that the statement did not return may therefore cause a conflict.
+ *  4. A scan cannot be part of an atomic round, so only an autocommit statement may scan. Its commit
+ *     records the partitions that it writes, repeats the scan, and then validates the record. */
 #include <unistd.h>
 
 #include "base/checksum.h"
+#include "base/consistency.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/session/backend.h"
+#include "node/session/pages.h"
 #include "node/session/session.h"
 #include "replication/read/command.h"
 
@@ -28,11 +34,15 @@ struct checked { /* a read, and what it found */
     struct base_uuid table_id;
     struct base_slice command; /* in the arena */
     uint64_t sum;
+    bool has_sum; /* false: the next round takes the sum */
+};
+struct read_list {
+    struct checked *all;
+    size_t count, cap;
 };
 struct nodei_checked_reads {
     struct base_arena arena;
-    struct checked *all;
-    size_t count, cap;
+    struct read_list partitions, scans;
     bool conflict;
 };
 
@@ -43,27 +53,70 @@ static int conflict(struct base_err *err)
                         "run all of it again");
 }
 
-bool nodei_read_is_checked(const struct node_session *session, const struct base_table *table)
+static bool is_explicit(enum node_read_scope scope)
 {
-    return BASE_UNLIKELY(table->options.transactional) && (session->in_begin || session->txn.open);
+    return scope == NODE_READS_TRANSACTION || scope == NODE_READS_UNKNOWN_START;
 }
 
-void nodei_checked_reads_forget(struct node_session *session)
+void node_session_on_transactional_access(struct node_session *session,
+                                          int (*prepare)(void *ctx, bool writes,
+                                                         struct base_err *err),
+                                          void *ctx)
+{
+    session->before_transactional = prepare;
+    session->before_transactional_ctx = ctx;
+}
+
+static int notify_owner(struct node_session *session, bool writes, struct base_err *err)
+{
+    return session->before_transactional
+               ? session->before_transactional(session->before_transactional_ctx, writes, err)
+               : BASE_OK;
+}
+
+int nodei_prepare_access(struct node_session *session, const struct base_table *table, bool writes,
+                         bool *is_checked, struct base_err *err)
+{
+    *is_checked = false;
+    if (!table->options.transactional)
+        return BASE_OK;
+    int rc = notify_owner(session, writes, err);
+    const size_t count = session->checked ? session->checked->partitions.count : 0;
+    *is_checked = session->txn.open || is_explicit(session->read_scope) ||
+                  (session->read_scope == NODE_READS_STATEMENT &&
+                   session->node->backend->transact && count < NODE_STATEMENT_READS_MAX);
+    return rc;
+}
+
+int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
+                           const char *operation, struct base_err *err)
+{
+    if (table && !table->options.transactional)
+        return BASE_OK;
+    int rc = notify_owner(session, false, err);
+    if (rc != BASE_OK || !(is_explicit(session->read_scope) || session->txn.open))
+        return rc;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s cannot use a transactional table inside an SQL transaction, because "
+                        "its reads cannot be validated: run it as a SELECT outside BEGIN",
+                        operation);
+}
+
+void node_txn_forget_reads(struct node_session *session)
 {
     struct nodei_checked_reads *reads = session->checked;
     session->checked = NULL;
     if (!reads)
         return;
     base_arena_fini(&reads->arena);
-    free(reads->all);
+    free(reads->partitions.all);
+    free(reads->scans.all);
     free(reads);
 }
 
-void node_txn_reads(struct node_session *session, bool in_begin, bool anew)
+void node_txn_set_read_scope(struct node_session *session, enum node_read_scope scope)
 {
-    session->in_begin = in_begin;
-    if ((!in_begin && !session->txn.open) || anew)
-        nodei_checked_reads_forget(session);
+    session->read_scope = scope;
 }
 
 /* One round. */
@@ -92,12 +145,16 @@ static int take_page(struct base_transaction_read *read, struct base_buf *page,
 static int decide(struct base_transaction *what, struct base_err *err)
 {
     struct round *round = BASE_CONTAINER(what, struct round, what);
-    const struct nodei_checked_reads *reads = round->session->checked;
+    const struct read_list *reads = &round->session->checked->partitions;
     int rc = BASE_OK;
     for (size_t i = 0; i < what->read_count && rc == BASE_OK; i++) {
         rc = take_page(&what->reads[i], round->page, err);
-        if (rc == BASE_OK && i < reads->count &&
-            base_checksum(round->page->data, round->page->len) != reads->all[i].sum) {
+        if (rc != BASE_OK || i >= reads->count)
+            break;
+        const uint64_t sum = base_checksum(round->page->data, round->page->len);
+        if (!reads->all[i].has_sum) {
+            reads->all[i].sum = sum;
+        } else if (sum != reads->all[i].sum) {
             round->conflict = true;
             return conflict(err);
         }
@@ -163,7 +220,7 @@ static int carry_out(struct node_session *session, const struct base_table *tabl
                      struct base_slice command, const struct base_write *write,
                      struct base_buf *page, struct base_err *err)
 {
-    const struct nodei_checked_reads *reads = session->checked;
+    const struct read_list *reads = &session->checked->partitions;
     struct round round = {.session = session, .write = write, .page = page, .what.decide = decide};
     struct base_schema *schema = node_schema(session->node);
     base_arena_init(&round.arena);
@@ -182,8 +239,8 @@ static int carry_out(struct node_session *session, const struct base_table *tabl
         rc = add_writes(&round);
     if (rc == BASE_E_LIMIT)
         (void)base_err_set(err, rc,
-                           "a transaction is about %d partitions of transactional tables "
-                           "at most: commit more often",
+                           "a transaction that uses transactional tables can read and write at "
+                           "most %d partitions: split it into smaller ones",
                            BASE_TRANSACTION_PARTITIONS_MAX);
     else if (rc != BASE_OK && !err->text[0])
         (void)base_err_set(err, rc, "%s", base_err_words(rc));
@@ -191,6 +248,8 @@ static int carry_out(struct node_session *session, const struct base_table *tabl
         rc = nodei_transact_now(session, &round.what, false, err);
     if (round.conflict)
         rc = conflict(err);
+    for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
+        reads->all[i].has_sum = true;
     base_buf_fini(&round.mutations);
     base_arena_fini(&round.arena);
     base_schema_release(schema);
@@ -211,56 +270,119 @@ static int open_reads(struct node_session *session, struct base_err *err)
     return BASE_OK;
 }
 
-static int remember(struct nodei_checked_reads *reads, const struct base_table *table,
-                    struct base_slice command, uint64_t sum)
+/* Records a read, unless the list has it already. Returns CONFLICT if its sum differs there. */
+static int remember(struct nodei_checked_reads *reads, struct read_list *list, struct checked read,
+                    struct base_err *err)
 {
-    for (size_t i = 0; i < reads->count; i++)
-        if (base_uuid_equal(reads->all[i].table_id, table->id) &&
-            base_slice_equal(reads->all[i].command, command))
-            return BASE_OK;
-    if (reads->count == READS_MAX)
-        return BASE_E_LIMIT;
-    int rc =
-        base_array_reserve((void **)&reads->all, &reads->cap, reads->count + 1, sizeof *reads->all);
-    struct checked *one = rc == BASE_OK ? &reads->all[reads->count] : NULL;
-    if (one)
-        rc = base_arena_copy(&reads->arena, command, &one->command);
-    if (rc != BASE_OK)
-        return rc;
-    one->table_id = table->id;
-    one->sum = sum;
-    reads->count++;
+    for (size_t i = 0; i < list->count; i++) {
+        const struct checked *known = &list->all[i];
+        if (base_uuid_equal(known->table_id, read.table_id) &&
+            base_slice_equal(known->command, read.command))
+            return read.has_sum && read.sum != known->sum ? conflict(err) : BASE_OK;
+    }
+    if (list->count == READS_MAX)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "a transaction can make at most %u different reads of transactional "
+                            "tables: split it into smaller ones",
+                            READS_MAX);
+    if (base_array_reserve((void **)&list->all, &list->cap, list->count + 1, sizeof read) !=
+            BASE_OK ||
+        base_arena_copy(&reads->arena, read.command, &read.command) != BASE_OK)
+        return base_err_no_memory(err, "read");
+    list->all[list->count++] = read;
     return BASE_OK;
+}
+
+/* Appends the command in a form that does not depend on the time or the schema's epoch. */
+static int encode_command(const struct base_read *cmd, struct base_buf *out, struct base_err *err)
+{
+    struct repl_command command = {.cmd = *cmd, .limits = REPL_PAGE_LIMITS_NONE};
+    command.cmd.now_s = 0;
+    return repl_command_encode(&command, out) == BASE_OK ? BASE_OK
+                                                         : base_err_no_memory(err, "read");
+}
+
+/* Reads the committed rows of a scan into `page`. */
+static int read_scan(struct node_session *session, const struct base_table *table,
+                     struct base_slice command, struct base_buf *page, struct base_err *err)
+{
+    const struct nodei_backend *backend = session->node->backend;
+    struct nodei_stream stream = {0};
+    struct repl_command decoded;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = repl_command_decode(command, &arena, &decoded, err);
+    if (rc == BASE_OK) {
+        decoded.cmd.now_s = node_now_s(session->node);
+        const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
+        rc = backend->read(session, table, &decoded.cmd, BASE_CL_QUORUM, &stream, err);
+        nodei_txn_resume(session, suspended);
+    }
+    struct base_transaction_read read = {.cmd = &decoded.cmd, .rows = stream.source};
+    if (rc == BASE_OK)
+        rc = take_page(&read, page, err);
+    if (stream.source)
+        stream.source->ops->close(stream.source);
+    nodei_pages_free(stream.pages);
+    base_arena_fini(&arena);
+    return rc != BASE_E_LIMIT
+               ? rc
+               : base_err_set(err, rc,
+                              "a statement that writes can scan at most %zu MiB of a transactional "
+                              "table: SELECT the keys first, then write by key",
+                              PAGE_MAX >> 20);
+}
+
+/* Reads the committed rows into `page` and records the read. */
+static int read_and_remember(struct node_session *session, const struct base_table *table,
+                             const struct base_read *cmd, struct base_buf *page,
+                             struct base_err *err)
+{
+    struct nodei_checked_reads *reads = session->checked;
+    struct base_buf command;
+    base_buf_init(&command, SIZE_MAX / 2);
+    int rc = encode_command(cmd, &command, err);
+    if (rc == BASE_OK)
+        rc = cmd->pkey.len ? carry_out(session, table, base_buf_view(&command), NULL, page, err)
+                           : read_scan(session, table, base_buf_view(&command), page, err);
+    if (rc == BASE_OK)
+        rc = remember(reads, cmd->pkey.len ? &reads->partitions : &reads->scans,
+                      (struct checked){table->id, base_buf_view(&command),
+                                       base_checksum(page->data, page->len), true},
+                      err);
+    base_buf_fini(&command);
+    return rc;
+}
+
+/* Applies invariant 2 to the result of a read. */
+static int note_failure(struct node_session *session, int rc, struct base_err *err)
+{
+    const bool may_be_stale = !session->txn.open && session->read_scope != NODE_READS_TRANSACTION;
+    if (may_be_stale && rc == BASE_E_LIMIT && session->checked->partitions.count &&
+        session->read_scope == NODE_READS_UNKNOWN_START)
+        rc = base_err_set(err, BASE_E_CONFLICT,
+                          "the end of the previous transaction could not be detected, and its "
+                          "reads count towards the limit: ROLLBACK, and run this one again");
+    session->checked->conflict |= rc == BASE_E_CONFLICT;
+    if (may_be_stale && rc == BASE_E_CONFLICT)
+        node_txn_forget_reads(session);
+    return rc;
 }
 
 int nodei_checked_read(struct node_session *session, const struct base_table *table,
                        const struct base_read *cmd, struct base_buf *page, struct base_source **out,
                        struct base_err *err)
 {
-    const struct repl_command bytes = {.cmd = *cmd, .limits = REPL_PAGE_LIMITS_NONE};
     struct base_source *sources[2];
-    struct base_buf command;
-    if (!cmd->pkey.len)
+    if (!cmd->pkey.len && is_explicit(session->read_scope))
         return base_err_set(err, BASE_E_INVALID,
-                            "a transaction reads transactional tables by their partition key: say "
-                            "WHERE … = … for all of it, or read before BEGIN");
+                            "inside BEGIN a transactional table can be read only by partition "
+                            "key: add = or IN on the whole key, or scan before BEGIN");
     int rc = open_reads(session, err);
     if (rc != BASE_OK)
         return rc;
-    base_buf_init(&command, SIZE_MAX / 2);
     base_buf_init(page, PAGE_MAX);
-    struct repl_command plain = bytes;
-    plain.cmd.now_s = 0; /* the same read is the same later */
-    rc = repl_command_encode(&plain, &command);
-    if (rc == BASE_OK)
-        rc = carry_out(session, table, base_buf_view(&command), NULL, page, err);
-    if (rc == BASE_OK)
-        rc = remember(session->checked, table, base_buf_view(&command),
-                      base_checksum(page->data, page->len));
-    session->checked->conflict |= rc == BASE_E_CONFLICT;
-    if (rc == BASE_E_CONFLICT && !session->txn.open)
-        nodei_checked_reads_forget(session);
-    base_buf_fini(&command);
+    rc = note_failure(session, read_and_remember(session, table, cmd, page, err), err);
     if (rc == BASE_OK)
         rc = nodei_txn_source(session, cmd, &sources[1], err);
     if (rc == BASE_OK) {
@@ -285,6 +407,55 @@ bool nodei_has_checked_reads(const struct node_session *session)
     return BASE_UNLIKELY(session->checked != NULL);
 }
 
+/* Adds every partition of a transactional table that `write` changes to the record. */
+static int remember_written(struct nodei_checked_reads *reads, const struct base_schema *schema,
+                            const struct base_write *write, struct base_err *err)
+{
+    struct base_reader in = base_reader(write->mutations);
+    struct base_mutation m;
+    struct base_buf command;
+    int rc = BASE_OK;
+    base_buf_init(&command, SIZE_MAX / 2);
+    while (rc == BASE_OK && reads->partitions.count <= BASE_TRANSACTION_PARTITIONS_MAX &&
+           base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
+        if (!table || !table->options.transactional)
+            continue;
+        struct base_read cmd = BASE_READ_INIT;
+        cmd.table_id = m.table_id;
+        cmd.epoch = schema->epoch;
+        cmd.pkey = m.pkey;
+        cmd.slices = base_slices_all;
+        base_buf_reset(&command);
+        rc = encode_command(&cmd, &command, err);
+        if (rc == BASE_OK)
+            rc = remember(reads, &reads->partitions,
+                          (struct checked){m.table_id, base_buf_view(&command), 0, false}, err);
+    }
+    base_buf_fini(&command);
+    return rc;
+}
+
+/* Returns CONFLICT if a scan would now give other rows (invariant 4). */
+static int validate_scans(struct node_session *session, const struct base_write *write,
+                          struct base_buf *page, struct base_err *err)
+{
+    struct nodei_checked_reads *reads = session->checked;
+    struct base_schema *schema = node_schema(session->node);
+    int rc = remember_written(reads, schema, write, err);
+    if (rc == BASE_OK && reads->partitions.count)
+        rc = carry_out(session, NULL, (struct base_slice){0}, NULL, page, err);
+    for (size_t i = 0; rc == BASE_OK && i < reads->scans.count; i++) {
+        const struct checked *scan = &reads->scans.all[i];
+        const struct base_table *table = base_schema_table_by_id(schema, scan->table_id);
+        rc = table ? read_scan(session, table, scan->command, page, err) : conflict(err);
+        if (rc == BASE_OK && base_checksum(page->data, page->len) != scan->sum)
+            rc = conflict(err);
+    }
+    base_schema_release(schema);
+    return rc;
+}
+
 int nodei_write_checked(struct node_session *session, const struct base_write *write,
                         struct base_err *err)
 {
@@ -292,7 +463,11 @@ int nodei_write_checked(struct node_session *session, const struct base_write *w
     if (session->checked->conflict)
         return conflict(err);
     base_buf_init(&page, PAGE_MAX);
-    int rc = carry_out(session, NULL, (struct base_slice){0}, write, &page, err);
+    int rc = session->checked->scans.count ? validate_scans(session, write, &page, err) : BASE_OK;
+    if (rc == BASE_OK && session->checked->partitions.count)
+        rc = carry_out(session, NULL, (struct base_slice){0}, write, &page, err);
+    else if (rc == BASE_OK)
+        rc = nodei_txn_send(session, write, err);
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     base_buf_fini(&page);
     return rc;

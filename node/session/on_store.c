@@ -226,8 +226,9 @@ static int judge_condition(struct node_session *session, const struct base_table
     return rc;
 }
 
-static int write_if(struct node_session *session, const struct base_table *table,
-                    const struct base_write *what, struct base_buf *current, struct base_err *err)
+int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
+                             const struct base_write *what, struct base_buf *current,
+                             struct base_err *err)
 {
     struct base_reader in = base_reader(what->mutations);
     struct base_mutation m;
@@ -238,7 +239,6 @@ static int write_if(struct node_session *session, const struct base_table *table
     int rc = base_conditions_check(what->condition, table, err);
     if (rc != BASE_OK)
         return rc;
-    uint64_t locks = lock(session, lock_of(m.pkey));
     rc = judge_condition(session, table, m.pkey, what, current, &hold, err);
     if (rc == BASE_OK && !hold)
         rc =
@@ -247,7 +247,6 @@ static int write_if(struct node_session *session, const struct base_table *table
     plain.condition = (struct base_slice){0};
     if (rc == BASE_OK && !base_mutation_is_empty(&m))
         rc = node_write(session, table, &plain, NULL, err);
-    unlock(session, locks);
     return rc;
 }
 
@@ -367,6 +366,18 @@ static int write_counters(struct node_session *session, const struct base_write 
     return rc;
 }
 
+static int write_if(struct node_session *session, const struct base_table *table,
+                    const struct base_write *what, struct base_buf *current, struct base_err *err)
+{
+    uint64_t locks;
+    if (!locks_of_all(what->mutations, &locks))
+        return base_err_set(err, BASE_E_CORRUPT, "conditional write: the mutation is corrupt");
+    locks = lock(session, locks);
+    int rc = nodei_evaluate_and_write(session, table, what, current, err);
+    unlock(session, locks);
+    return rc;
+}
+
 static int write_now(struct node_session *session, const struct base_table *table,
                      const struct base_write *what, bool durable, struct base_buf *current,
                      struct base_err *err)
@@ -429,15 +440,66 @@ static void park_read(struct nodei_stream *stream)
 
 /* Transactions. */
 
+/* A read that is open only while its rows are being consumed. A multi-row INSERT OR IGNORE has one
+ * read for each row, and an open read holds a buffer for each SSTable. */
+struct lazy_read {
+    struct base_source source;
+    struct node_session *session;
+    const struct base_transaction_read *read;
+    struct base_source *rows; /* NULL before the first partition and after the last */
+    bool started;
+};
+
+static void close_lazy_rows(struct lazy_read *lazy)
+{
+    if (lazy->rows)
+        lazy->rows->ops->close(lazy->rows);
+    lazy->rows = NULL;
+}
+
+static int lazy_partition(struct base_source *src, struct base_partition *out, struct base_err *err)
+{
+    struct lazy_read *lazy = BASE_CONTAINER(src, struct lazy_read, source);
+    int rc = BASE_OK;
+    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    if (!lazy->started) {
+        struct nodei_stream stream = {0};
+        rc = open_now(lazy->session, lazy->read->table, lazy->read->cmd, NULL, &stream, err);
+        lazy->rows = stream.source;
+        lazy->started = true;
+    }
+    if (rc == BASE_OK && lazy->rows)
+        rc = lazy->rows->ops->partition(lazy->rows, out, err);
+    if (rc == BASE_OK && out->pkey.len == 0)
+        close_lazy_rows(lazy);
+    return rc;
+}
+
+static int lazy_next(struct base_source *src, struct base_item *out, struct base_err *err)
+{
+    struct lazy_read *lazy = BASE_CONTAINER(src, struct lazy_read, source);
+    *out = (struct base_item){.kind = BASE_ITEM_END};
+    return lazy->rows ? lazy->rows->ops->next(lazy->rows, out, err) : BASE_OK;
+}
+
+static void lazy_close(struct base_source *src)
+{
+    struct lazy_read *lazy = BASE_CONTAINER(src, struct lazy_read, source);
+    close_lazy_rows(lazy);
+    free(lazy);
+}
+
 static int open_rows(struct node_session *session, struct base_transaction *t, struct base_err *err)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
-        struct nodei_stream stream = {0};
-        rc = open_now(session, t->reads[i].table, t->reads[i].cmd, NULL, &stream, err);
-        t->reads[i].rows = stream.source;
+    static const struct base_source_ops ops = {lazy_partition, lazy_next, lazy_close};
+    for (size_t i = 0; i < t->read_count; i++) {
+        struct lazy_read *lazy = malloc(sizeof *lazy);
+        if (!lazy)
+            return base_err_no_memory(err, "transaction");
+        *lazy = (struct lazy_read){.source.ops = &ops, .session = session, .read = &t->reads[i]};
+        t->reads[i].rows = &lazy->source;
     }
-    return rc;
+    return BASE_OK;
 }
 
 static int transact(struct node_session *session, struct base_transaction *t, bool local_serial,

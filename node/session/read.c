@@ -83,7 +83,10 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
 {
     struct node_session *session = read->session;
     struct node *node = session->node;
+    bool is_checked = false;
     int rc = node->backend->wait(node, session, err);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
+        rc = nodei_prepare_access(session, table, false, &is_checked, err);
     if (rc != BASE_OK)
         return rc;
     const struct nodei_backend *backend = node->backend;
@@ -94,7 +97,7 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     read->backend = backend;
     read->age = node->age;
     read->stream.values = false;
-    if (nodei_read_is_checked(session, table)) {
+    if (is_checked) {
         free_stream(read);
         rc = nodei_checked_read(session, table, &read->cmd, &read->page, &read->stream.source, err);
         read->checked = rc == BASE_OK;

@@ -32,6 +32,28 @@ BASE_MUST int nodei_check_consistency(int consistency, bool is_write, struct bas
 BASE_MUST int nodei_txn_source(struct node_session *session, const struct base_read *cmd,
                                struct base_source **out, struct base_err *err);
 void nodei_txn_fini(struct node_session *session);
+/* Between suspend and resume the session behaves as if no transaction were open: reads see only
+ * committed data, and writes are applied at once. */
+struct nodei_suspended_txn {
+    bool open;
+    size_t count;
+};
+struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
+void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);
+/* Commits `what`, the transaction's buffer, if its guards hold (insert_if_absent.c). */
+BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *what,
+                                  struct base_err *err);
+/* Commits writes of the transaction that have no guard, after validating its reads. */
+BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct base_write *what,
+                                    struct base_err *err);
+/* The same without validation. */
+BASE_MUST int nodei_txn_send(struct node_session *session, const struct base_write *what,
+                             struct base_err *err);
+/* Evaluates what->condition on the rows that the session sees. If it holds, passes the mutation to
+ * node_write; otherwise returns CONDITION. The caller prevents or detects concurrent changes. */
+BASE_MUST int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
+                                       const struct base_write *what, struct base_buf *current,
+                                       struct base_err *err);
 /* Is a write to counters: differences, which must not come twice? `table`: of one of its mutations;
  * NULL: of the session's transaction. */
 bool nodei_write_counts(const struct node_session *session, const struct base_table *table);
@@ -59,8 +81,15 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct base_trans
 
 /* What a transaction of SQL has read of transactional tables (checked_reads.c). */
 
-/* Is a read of that table part of one? Then the session's backend is not asked, but this. */
-bool nodei_read_is_checked(const struct node_session *session, const struct base_table *table);
+/* Tells the session's owner that the table is about to be accessed, if it is transactional. Sets
+ * *is_checked if the access must be validated, in which case a read goes through nodei_checked_read
+ * instead of the backend. Returns the error of the owner's callback. */
+BASE_MUST int nodei_prepare_access(struct node_session *session, const struct base_table *table,
+                                   bool writes, bool *is_checked, struct base_err *err);
+/* Returns INVALID if `operation`, which cannot be validated, would read a transactional table inside
+ * an explicit transaction. `table` is NULL if it is known to be transactional. */
+BASE_MUST int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
+                                     const char *operation, struct base_err *err);
 /* All that was read before still holds, and here is more; the transaction's writes are merged in.
  * *out reads from `page`, which is the caller's to free after it. CONFLICT. */
 BASE_MUST int nodei_checked_read(struct node_session *session, const struct base_table *table,
@@ -70,7 +99,6 @@ bool nodei_has_checked_reads(const struct node_session *session);
 /* Written if all that was read still holds; else CONFLICT. */
 BASE_MUST int nodei_write_checked(struct node_session *session, const struct base_write *write,
                                   struct base_err *err);
-void nodei_checked_reads_forget(struct node_session *session);
 
 void nodei_write_call_free(struct nodei_write_call *call);
 

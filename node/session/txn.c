@@ -76,6 +76,7 @@ static void empty(struct nodei_txn *txn)
     drop_overlay(txn);
     drop_first(txn);
     txn->count = 0;
+    txn->guard_count = 0;
     txn->durable = false;
     txn->consistency = BASE_CL_ANY;
     if (txn->buf.cap > NODEI_KEEP_BYTES)
@@ -104,6 +105,19 @@ static int send(struct node_session *session, const struct base_table *table,
     return write_now(session, table, what, durable, NULL, err);
 }
 
+int nodei_txn_send(struct node_session *session, const struct base_write *what,
+                   struct base_err *err)
+{
+    return send(session, NULL, what, session->txn.durable, err);
+}
+
+int nodei_write_unguarded(struct node_session *session, const struct base_write *what,
+                          struct base_err *err)
+{
+    return nodei_has_checked_reads(session) ? nodei_write_checked(session, what, err)
+                                            : nodei_txn_send(session, what, err);
+}
+
 static int apply(struct node_session *session, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -115,8 +129,8 @@ static int apply(struct node_session *session, struct base_err *err)
                                     .mutation_count = txn->count,
                                     .consistency = txn->consistency,
                                     .logged = !session->unlogged && txn->count > 1};
-    int rc = nodei_has_checked_reads(session) ? nodei_write_checked(session, &what, err)
-                                              : send(session, NULL, &what, txn->durable, err);
+    int rc = txn->guard_count ? nodei_write_guarded(session, &what, err)
+                              : nodei_write_unguarded(session, &what, err);
     if (rc == BASE_OK)
         empty(txn);
     return rc;
@@ -200,10 +214,17 @@ int node_write(struct node_session *session, const struct base_table *table,
         rc = base_err_set(err, BASE_E_INVALID,
                           "%.*s.%.*s is a materialized view: write to the table that it shows",
                           BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    bool is_checked = false;
+    if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
+        rc = nodei_prepare_access(session, table, true, &is_checked, err);
     if (rc != BASE_OK)
         return rc;
-    rc = what->condition.len ? write_now(session, table, what, true, current, err)
-                             : write_plain(session, table, what, err);
+    if (!what->condition.len)
+        rc = write_plain(session, table, what, err);
+    else if (is_checked)
+        rc = nodei_evaluate_and_write(session, table, what, current, err);
+    else
+        rc = write_now(session, table, what, true, current, err);
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
         return rc;
     return base_err_wrap(err, rc, "write to %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
@@ -217,7 +238,8 @@ int nodei_transact(struct node_session *session, struct base_transaction *what, 
         return base_err_set(err, BASE_E_INVALID,
                             "BEGIN TRANSACTION is one of its own, and this one of SQL has written "
                             "already: commit first");
-    return nodei_transact_now(session, what, local_serial, err);
+    int rc = nodei_refuse_unchecked(session, NULL, "BEGIN TRANSACTION of CQL", err);
+    return rc == BASE_OK ? nodei_transact_now(session, what, local_serial, err) : rc;
 }
 
 int nodei_transact_now(struct node_session *session, struct base_transaction *what,
@@ -230,7 +252,10 @@ int nodei_transact_now(struct node_session *session, struct base_transaction *wh
         if (rc != BASE_OK)
             return rc;
         if (!backend->transact)
-            return base_err_set(err, BASE_E_INVALID, "there are no transactions here");
+            return base_err_set(
+                err, BASE_E_INVALID,
+                "a transaction cannot read a transactional table over cassandra://: "
+                "connect with http://, or use BEGIN TRANSACTION of CQL");
         rc = backend->transact(session, what, local_serial, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
@@ -247,6 +272,20 @@ int node_txn_begin(struct node_session *session, struct base_err *err)
     if (rc == BASE_OK)
         session->txn.open = true;
     return rc;
+}
+
+struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session)
+{
+    const struct nodei_suspended_txn suspended = {session->txn.open, session->txn.count};
+    session->txn.open = false;
+    session->txn.count = 0;
+    return suspended;
+}
+
+void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended)
+{
+    session->txn.open = suspended.open;
+    session->txn.count = suspended.count;
 }
 
 int node_txn_savepoint(struct node_session *session, int level, struct base_err *err)
@@ -294,6 +333,8 @@ void node_txn_rollback_to(struct node_session *session, int level)
     }
     txn->buf.len = mark->len;
     txn->count = mark->count;
+    while (txn->guard_count && txn->guards[txn->guard_count - 1] >= mark->len)
+        txn->guard_count--;
 }
 
 int node_txn_apply(struct node_session *session, struct base_err *err)
@@ -313,12 +354,14 @@ void node_txn_end(struct node_session *session)
     txn->mark_count = 0;
     empty(txn);
     txn->open = false;
-    nodei_checked_reads_forget(session);
+    node_txn_forget_reads(session);
 }
 
 void nodei_txn_fini(struct node_session *session)
 {
     node_txn_end(session);
+    node_read_free(session->existence_read);
+    free(session->txn.guards);
     free(session->txn.marks);
     base_buf_fini(&session->txn.buf);
 }

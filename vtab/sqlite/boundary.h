@@ -1,0 +1,30 @@
+/* Detects the end of an explicit transaction in which no virtual table was written. SQLite calls
+ * xCommit and xRollback only on tables that were written, and the commit and rollback hooks belong
+ * to the application.
+ *
+ * A marker is a lock on a private in-memory database, attached at first use. SQLite releases the
+ * lock when the transaction ends. See docs/decisions/0039. */
+#ifndef VTAB_SQLITE_BOUNDARY_H
+#define VTAB_SQLITE_BOUNDARY_H
+
+#include <sqlite3ext.h>
+#include <stdbool.h>
+
+/* One per connection. Zero-initialize it. */
+struct vtabi_marker {
+    bool is_set;
+    bool is_exact; /* the lock is certain to disappear when the transaction ends */
+    int lock;      /* SQLITE_TXN_*, as it was when the marker was set */
+};
+
+/* Sets the marker in the current transaction. It cannot fail, but leaves is_exact false if the
+ * connection does not allow the lock that is needed. It does not affect changes(). */
+void vtabi_marker_set(struct vtabi_marker *marker, sqlite3 *db);
+/* Returns true if the transaction in which the marker was set has ended, or if it was never set.
+ * The result true is certain. The result false is certain only if the marker is exact. */
+bool vtabi_marker_has_ended(const struct vtabi_marker *marker, sqlite3 *db);
+/* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These lock every
+ * attached database, so two such transactions in a row look the same to the marker. */
+bool vtabi_marker_is_ambiguous(sqlite3 *db);
+
+#endif

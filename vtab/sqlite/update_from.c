@@ -1,0 +1,87 @@
+/* Row images and key sets for UPDATE ... FROM (update_from.h). Both compare 128-bit digests, so
+ * their size does not depend on the size of the values. */
+#include "vtab/sqlite/update_from.h"
+
+#include "base/type/type.h"
+
+/* The first byte is never zero, which distinguishes a digest from an empty entry or slot. */
+static void make_digest(uint8_t tag, const void *data, size_t len, uint8_t out[BASE_DIGEST_LEN])
+{
+    base_digest(data, len, out);
+    out[0] = (uint8_t)(tag + 1);
+}
+
+void vtabi_image_put(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN])
+{
+    switch (value->kind) {
+    case BASE_SQL_NULL:
+        make_digest(BASE_SQL_NULL, "", 0, entry);
+        break;
+    case BASE_SQL_INTEGER:
+        make_digest(BASE_SQL_INTEGER, &value->integer, sizeof value->integer, entry);
+        break;
+    case BASE_SQL_REAL:
+        make_digest(BASE_SQL_REAL, &value->real, sizeof value->real, entry);
+        break;
+    case BASE_SQL_TEXT:
+    case BASE_SQL_JSON: /* the subtype does not survive SQLite's temporary table */
+        make_digest(BASE_SQL_TEXT, value->bytes.data, value->bytes.len, entry);
+        break;
+    case BASE_SQL_BLOB:
+        make_digest(BASE_SQL_BLOB, value->bytes.data, value->bytes.len, entry);
+        break;
+    }
+}
+
+bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value)
+{
+    uint8_t entry[VTABI_IMAGE_ENTRY_LEN];
+    const size_t at = (size_t)column * sizeof entry;
+    if (image.len < at + sizeof entry)
+        return false;
+    vtabi_image_put(value, entry);
+    return memcmp(image.data + at, entry, sizeof entry) == 0;
+}
+
+/* Returns the slot that holds the digest, or the free slot where it belongs. */
+static uint8_t *find_slot(const struct vtabi_key_set *set, const uint8_t *digest)
+{
+    size_t i = (size_t)base_get_le64(digest + 8) % set->cap;
+    while (set->slots[i][0] && memcmp(set->slots[i], digest, BASE_DIGEST_LEN) != 0)
+        i = (i + 1) % set->cap;
+    return set->slots[i];
+}
+
+static int grow_set(struct vtabi_key_set *set)
+{
+    struct vtabi_key_set grown = {.count = set->count, .cap = set->cap ? 2 * set->cap : 16};
+    grown.slots = calloc(grown.cap, sizeof *grown.slots);
+    if (!grown.slots)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < set->cap; i++)
+        if (set->slots[i][0])
+            memcpy(find_slot(&grown, set->slots[i]), set->slots[i], BASE_DIGEST_LEN);
+    free(set->slots);
+    *set = grown;
+    return BASE_OK;
+}
+
+int vtabi_key_set_add(struct vtabi_key_set *set, struct base_slice key, bool *is_new)
+{
+    uint8_t digest[BASE_DIGEST_LEN];
+    *is_new = false;
+    if (2 * set->count >= set->cap && grow_set(set) != BASE_OK)
+        return BASE_E_NOMEM;
+    make_digest(0, key.data, key.len, digest);
+    uint8_t *slot = find_slot(set, digest);
+    *is_new = slot[0] == 0;
+    set->count += *is_new;
+    memcpy(slot, digest, sizeof digest);
+    return BASE_OK;
+}
+
+void vtabi_key_set_clear(struct vtabi_key_set *set)
+{
+    free(set->slots);
+    *set = (struct vtabi_key_set){0};
+}

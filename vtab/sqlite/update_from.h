@@ -1,0 +1,33 @@
+/* Support for UPDATE ... FROM, which SQLite runs differently on a virtual table:
+ *  - Older versions pass every column to xUpdate as if SET had assigned it, with the value that the
+ *    scan read. Writing those back would undo the concurrent writes of others.
+ *  - A row that joins with several others is passed to xUpdate once for each of them. */
+#ifndef VTAB_SQLITE_UPDATE_FROM_H
+#define VTAB_SQLITE_UPDATE_FROM_H
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+
+struct base_sql_value;
+
+/* A row image records what a scan returned for one row. It has one entry of this size for each
+ * declared column: the digest of the value, or zeros if SQLite did not fetch the column. It reaches
+ * xUpdate through a hidden column. */
+enum { VTABI_IMAGE_ENTRY_LEN = BASE_DIGEST_LEN };
+/* Writes the entry for a value. */
+void vtabi_image_put(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN]);
+/* Returns true if the scan fetched the column and returned this value. An image that is too short
+ * matches nothing. */
+bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value);
+
+/* The keys of the rows that one statement has updated. Zero-initialize it. */
+struct vtabi_key_set {
+    uint8_t (*slots)[BASE_DIGEST_LEN]; /* open addressing; a free slot is all zeros */
+    size_t count, cap;
+};
+/* Adds a key and sets *is_new. Returns NOMEM on failure. */
+BASE_MUST int vtabi_key_set_add(struct vtabi_key_set *set, struct base_slice key, bool *is_new);
+/* Frees the memory and leaves an empty set. */
+void vtabi_key_set_clear(struct vtabi_key_set *set);
+
+#endif
