@@ -99,6 +99,29 @@ static int read_meta(struct walk *w, struct meta *out)
     return rc;
 }
 
+int cat_file_read_head(struct base_file *file, const char *path, struct cat_file_head *out,
+                       struct base_err *err)
+{
+    struct walk w = {.file = file, .path = path, .err = err};
+    int rc = base_file_size(file, &w.size, err);
+    if (rc == BASE_OK)
+        rc = read_meta(&w, &w.meta);
+    *out = w.meta.head;
+    return rc;
+}
+
+/* LMDB writes commit N to meta page N % 2, so only the page of the next commit has to be read. */
+bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *head)
+{
+    const uint64_t at = (head->transaction + 1) % 2 * head->page_size;
+    uint8_t page[PAGE_HEADER + META_LEN];
+    struct meta meta;
+    size_t got;
+    if (base_file_read(file, at, page, sizeof page, &got, NULL) != BASE_OK || got != sizeof page)
+        return true;
+    return meta_decode(page, at, &meta) && meta.head.transaction > head->transaction;
+}
+
 /* Something at `offset` is not as it should be: damage, unless there was a commit since. */
 static int tell_fault(struct walk *w, uint64_t offset, const char *what)
 {

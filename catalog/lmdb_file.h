@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 
+struct base_file;
 struct base_fs;
 struct cat_catalog;
 
@@ -30,6 +31,13 @@ bool cat_file_is_data(struct base_slice head);
  * whole. CORRUPT: no pair can be found. */
 BASE_MUST int cat_file_visit(struct base_fs *fs, const char *path, struct base_slice from,
                              const struct cat_file_visitor *visitor, struct base_err *err);
+
+/* Reads the head of the newest commit from an open data file. `path` is for messages. Returns
+ * CORRUPT if neither meta page is valid. */
+BASE_MUST int cat_file_read_head(struct base_file *file, const char *path,
+                                 struct cat_file_head *out, struct base_err *err);
+/* Tests with one read whether there has been a commit since `head`. A read error counts as one. */
+bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *head);
 
 /* The file as a catalog that can be read, and refuses to be written. Opens nothing yet. */
 BASE_MUST int cat_open_file(struct base_fs *fs, const char *path, struct cat_catalog **out,

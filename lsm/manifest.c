@@ -552,6 +552,52 @@ static int load(struct lsmi_manifest *m, const char *path, struct base_slice byt
     return BASE_OK;
 }
 
+/* Loads the file that CURRENT names. Returns NOTFOUND only if there is no CURRENT. */
+static int load_current(struct lsmi_manifest *m, struct base_err *err)
+{
+    char path[PATH_MAX_];
+    uint8_t *data = NULL;
+    size_t len = 0;
+    int rc = current_read(m, &m->number, err);
+    if (rc != BASE_OK)
+        return rc;
+    file_path(m, m->number, path);
+    rc = read_whole(m->fs, path, &data, &len, err);
+    if (rc == BASE_E_NOTFOUND)
+        rc = base_err_set(err, BASE_E_CORRUPT, "%s, which CURRENT names, is missing", path);
+    if (rc == BASE_OK)
+        rc = load(m, path, base_slice(data, len), err);
+    m->loaded_size = len;
+    free(data);
+    return rc;
+}
+
+int lsmi_manifest_open_read_only(struct base_fs *fs, const char *dir, struct lsmi_manifest *m,
+                                 struct base_err *err)
+{
+    char path[PATH_MAX_];
+    *m = (struct lsmi_manifest){.fs = fs, .next_id = 1, .dir = strdup(dir)};
+    int rc = m->dir ? load_current(m, err) : base_err_no_memory(err, "manifest");
+    if (rc == BASE_OK) {
+        file_path(m, m->number, path);
+        rc = base_fs_open(fs, path, BASE_OPEN_READ, &m->file, err);
+    }
+    if (rc != BASE_OK)
+        lsmi_manifest_close(m);
+    return rc;
+}
+
+int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err)
+{
+    uint64_t size, number;
+    int rc = base_file_size(m->file, &size, err);
+    if (rc == BASE_OK)
+        rc = current_read(m, &number, err);
+    if (rc == BASE_OK && (size != m->loaded_size || number != m->number))
+        rc = base_err_set(err, BASE_E_STALE, "the manifest of %s changed", m->dir);
+    return rc;
+}
+
 int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const char *dir,
                        struct lsmi_manifest *m, struct base_err *err)
 {
@@ -559,11 +605,9 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
     struct base_err own;
     err = err ? err : &own;
     char path[PATH_MAX_];
-    uint8_t *data = NULL;
-    size_t len = 0;
     if (!(m->dir = strdup(dir)))
         return base_err_no_memory(err, "manifest");
-    int rc = current_read(m, &m->number, err);
+    int rc = load_current(m, err);
     if (rc == BASE_E_NOTFOUND) {
         m->number = 0;
         rc = rewrite(m, err);
@@ -572,10 +616,6 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
         return rc;
     }
     file_path(m, m->number, path);
-    if (rc == BASE_OK && (rc = read_whole(fs, path, &data, &len, err)) == BASE_E_NOTFOUND)
-        rc = base_err_set(err, BASE_E_CORRUPT, "%s, which CURRENT names, is missing", path);
-    if (rc == BASE_OK)
-        rc = load(m, path, base_slice(data, len), err);
     if (rc == BASE_OK)
         rc = base_fs_open(fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &m->file, err);
     /* The last edit may be in the cache only (its sync failed, or its process died before): what is
@@ -583,7 +623,6 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
      * would prove nothing. */
     if (rc == BASE_OK && m->unconfirmed)
         rc = rewrite(m, err);
-    free(data);
     if (rc != BASE_OK)
         lsmi_manifest_close(m);
     return rc;

@@ -48,8 +48,9 @@ struct lsmi_manifest {
     /* The file: */
     struct base_file *file;
     uint64_t number, seed, offset, synced;
-    uint64_t live_size; /* after the last rewrite */
-    bool unconfirmed;   /* when loaded: nothing says that the last edit was synced */
+    uint64_t loaded_size; /* of the file when it was read, including a torn tail */
+    uint64_t live_size;   /* after the last rewrite */
+    bool unconfirmed;     /* when loaded: nothing says that the last edit was synced */
     /* rewrites that failed late: each has a file of its own, for CURRENT may name it */
     uint64_t attempts;
     /* a write failed: the file's end is unknown; the next commit makes a new one */
@@ -59,6 +60,11 @@ struct lsmi_manifest {
 /* Read it; make an empty one when there is no CURRENT. CORRUPT names file and offset; VERSION. */
 BASE_MUST int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const char *dir,
                                  struct lsmi_manifest *m, struct base_err *err);
+/* Reads it without changing any file; it cannot be committed to. NOTFOUND if there is none. */
+BASE_MUST int lsmi_manifest_open_read_only(struct base_fs *fs, const char *dir,
+                                           struct lsmi_manifest *m, struct base_err *err);
+/* Returns STALE if another process has written the manifest since it was read. */
+BASE_MUST int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err);
 void lsmi_manifest_close(struct lsmi_manifest *m);
 
 /* An edit: any number of changes that become durable together. The buffer is the caller's. */

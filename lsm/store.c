@@ -264,8 +264,10 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
     struct lsm_store *store = store_new(options);
     if (!store)
         return base_err_no_memory(err, "open store");
-    int rc = dirs_make(store, err);
-    if (rc == BASE_OK)
+    int rc = options->read_only
+                 ? lsmi_manifest_open_read_only(options->fs, store->dir, &store->manifest, err)
+                 : dirs_make(store, err);
+    if (rc == BASE_OK && !options->read_only)
         rc = lsmi_manifest_open(options->fs, options->random, store->dir, &store->manifest, err);
     if (rc == BASE_OK) {
         char dir[LSMI_PATH_MAX];
@@ -274,14 +276,15 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
                                          .random = options->random,
                                          .dir = dir,
                                          .segment_size = options->commitlog_segment_size,
-                                         .low = store->manifest.log_low};
+                                         .low = store->manifest.log_low,
+                                         .read_only = options->read_only};
         store->next_id = store->manifest.next_id;
         store->replay_position = store->manifest.log_low;
         rc = lsmi_log_open(&config, &store->log, err);
     }
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !options->read_only)
         rc = clean(store, true, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !options->read_only)
         rc = clean(store, false, err);
     if (rc != BASE_OK) {
         (void)!lsmi_log_close(store->log, NULL);
@@ -334,6 +337,8 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
             return rc;
     }
     store->replay_position = position + lsmi_record_size(group.len); /* the next replay's begin */
+    if (store->options.read_only) /* it cannot flush; the size of the log bounds its memtables */
+        return BASE_OK;
     uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
     return BASE_UNLIKELY(used > atomic_load(&store->flush_at)) ? replay_wait(store, err) : BASE_OK;
 }
@@ -381,6 +386,10 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     int rc = lsmi_log_replay(store->log, &sink, err);
     if (rc != BASE_OK)
         return rc;
+    if (store->options.read_only) {
+        store->replayed = true;
+        return lsmi_manifest_check_unchanged(&store->manifest, err);
+    }
     pthread_mutex_lock(&store->manifest_lock);
     pthread_rwlock_wrlock(&store->switch_lock);
     store->replayed = true;
@@ -400,6 +409,15 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     }
     free(tables);
     return BASE_OK;
+}
+
+/* The manifest is checked last: a segment is removed or reused only after the manifest says so. */
+int lsm_catch_up(struct lsm_store *store, struct base_err *err)
+{
+    BASE_ASSERT(store->options.read_only && store->replayed);
+    const struct lsmi_log_sink sink = {replay_group, store};
+    int rc = lsmi_log_catch_up(store->log, &sink, err);
+    return rc == BASE_OK ? lsmi_manifest_check_unchanged(&store->manifest, err) : rc;
 }
 
 /* Closing. */
@@ -455,7 +473,8 @@ static int close_flush(struct lsm_store *store, uint64_t flush_over_bytes, struc
 
 int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
 {
-    return store->replayed ? close_flush(store, flush_over_bytes, err) : BASE_OK;
+    return store->replayed && !store->options.read_only ? close_flush(store, flush_over_bytes, err)
+                                                        : BASE_OK;
 }
 
 int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)

@@ -511,10 +511,30 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
     return rc;
 }
 
+/* Hides the table's rows from this read-only store. The files stay as they are. */
+static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
+{
+    struct lsm_store *store = table->store;
+    struct lsmi_memtable *empty = lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes,
+                                                            table->desc->desc.indexer);
+    struct lsmi_view *view = empty ? lsmi_view_new(&empty, 1, NULL, 0, table->view->floor) : NULL;
+    lsmi_memtable_release(empty); /* the view keeps it */
+    if (!view)
+        return base_err_no_memory(err, "truncate");
+    pthread_mutex_lock(&table->lock);
+    table->memtable = empty;
+    view = lsmi_view_swap(table, view);
+    pthread_mutex_unlock(&table->lock);
+    lsmi_view_release(view);
+    return BASE_OK;
+}
+
 int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct base_buf edit;
+    if (store->options.read_only)
+        return truncate_in_memory(table, err);
     base_buf_init(&edit, (size_t)1 << 24);
     pthread_mutex_lock(&store->manifest_lock);
     int rc = lsmi_table_switch(table, NULL, err);

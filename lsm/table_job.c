@@ -142,6 +142,8 @@ void lsmi_table_job_post(struct lsmi_table_job *job)
 void lsmi_table_job_poke(struct lsmi_table_job *job)
 {
     struct lsm_table *table = job->table;
+    if (table->store->options.read_only)
+        return;
     pthread_mutex_lock(&table->lock);
     bool post =
         !table->dropped && !job->stopped && !lsmi_stopping(table->store) && lsmi_table_job_ask(job);

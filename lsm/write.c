@@ -227,6 +227,8 @@ int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_
     err = err ? err : &own;
     if (BASE_UNLIKELY(!store->replayed))
         return base_err_set(err, BASE_E_INVALID, "write before replay");
+    if (BASE_UNLIKELY(store->options.read_only))
+        return base_err_set(err, BASE_E_READONLY, "cannot write: the store is open read-only");
     uint64_t max = store->options.memtable_size_max;
     uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
     if (BASE_UNLIKELY(used >= max)) {

@@ -110,6 +110,7 @@ libnode_la_SOURCES = \
 	node/os/dirlock.c \
 	node/os/executor.c \
 	node/os/os.h \
+	node/os/permissions.c \
 	node/os/posix_fs.c \
 	node/os/real_clock.c \
 	node/os/real_random.c \
@@ -154,6 +155,7 @@ libnode_la_SOURCES = \
 	node/share/channel.c \
 	node/share/channel.h \
 	node/share/owner.c \
+	node/share/secondary.c \
 	node/share/share.h \
 	node/share/share_private.h \
 	node/share/transact.c \

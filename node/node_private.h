@@ -21,8 +21,6 @@ BASE_MUST int nodei_open_configured(const struct node_config *config,
 extern const struct nodei_service *const nodei_services[]; /* services.c; to a NULL */
 
 /* Between open.c and fork.c. */
-void nodei_init_locks(struct node *node);
-void nodei_destroy_locks(struct node *node);
 /* A coordinator's event loop, and what it needs. */
 BASE_MUST int nodei_wake_guest(struct node *node, struct base_err *err);
 void nodei_fork(struct node *node, enum nodei_fork_phase phase);
@@ -30,6 +28,9 @@ void nodei_fork(struct node *node, enum nodei_fork_phase phase);
 /* own.c. The directory is there. */
 BASE_MUST int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon,
                                   struct base_err *err);
+/* Decides whether the node starts as a reader, and sets is_reader (docs/decisions/0041). */
+BASE_MUST int nodei_choose_access(struct node *node, struct base_err *err);
+BASE_MUST int nodei_enable_writes(struct node *node, struct base_err *err);
 BASE_MUST int nodei_succeed(struct node *node, struct base_err *err);
 void nodei_yield(struct node *node);
 /* Flush while others still ask: who takes over has little of the log to read. */

@@ -6,7 +6,7 @@
  *   store/        commit log, SSTables
  *
  * Invariants:
- *  1. Catalog and store are not touched before the lock is held, and the lock is the last thing to
+ *  1. Catalog and store are not changed before the lock is held, and the lock is the last thing to
  *     go.
  *  2. A directory that holds something that is not ours is refused: we tighten modes and, for
  *     temporary nodes, remove.
@@ -111,28 +111,6 @@ void nodei_remove_directory(struct node *node)
                   node->dir);
 }
 
-void nodei_init_locks(struct node *node)
-{
-    pthread_rwlock_init(&node->owner_lock, NULL);
-    pthread_mutex_init(&node->ddl_mutex, NULL);
-    pthread_mutex_init(&node->schema_mutex, NULL);
-    pthread_mutex_init(&node->sessions_mutex, NULL);
-    pthread_mutex_init(&node->views_mutex, NULL);
-    for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
-        pthread_mutex_init(&node->condition_mutexes[i], NULL);
-}
-
-void nodei_destroy_locks(struct node *node)
-{
-    pthread_rwlock_destroy(&node->owner_lock);
-    pthread_mutex_destroy(&node->ddl_mutex);
-    pthread_mutex_destroy(&node->schema_mutex);
-    pthread_mutex_destroy(&node->sessions_mutex);
-    pthread_mutex_destroy(&node->views_mutex);
-    for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
-        pthread_mutex_destroy(&node->condition_mutexes[i]);
-}
-
 static void init_parts(struct node *node)
 {
     node->fs = node_posix_fs();
@@ -185,7 +163,9 @@ static int start(struct node *node, const struct nodei_daemon *daemon, struct ba
     if (rc != BASE_OK)
         rc = base_err_wrap(err, BASE_E_CONFIG, "option logging_levels");
     if (rc == BASE_OK)
-        rc = node->guest ? start_guest(node, err) : claim_directory(node, err);
+        rc = node->guest ? start_guest(node, err) : nodei_choose_access(node, err);
+    if (rc == BASE_OK && !node->guest && !atomic_load(&node->is_reader))
+        rc = claim_directory(node, err);
     if (rc == BASE_OK && !node->guest)
         rc = nodei_own_or_attach(node, daemon, err);
     if (rc == BASE_OK && !node->guest)
@@ -197,7 +177,10 @@ static int start(struct node *node, const struct nodei_daemon *daemon, struct ba
 
 static void stop(struct node *node)
 {
+    /* The listener's thread may be handing the store over to a daemon at this moment. */
+    pthread_rwlock_rdlock(&node->owner_lock);
     nodei_prepare_disown(node);
+    pthread_rwlock_unlock(&node->owner_lock);
     nodei_share_close(node);
     nodei_detach(node);
     nodei_cluster_close(node);
@@ -216,7 +199,8 @@ static void stop(struct node *node)
 
 /* Small questions. */
 
-static const struct nodei_life life = {start, stop, nodei_succeed, nodei_fork, nodei_yield, NULL};
+static const struct nodei_life life = {start,      stop,        nodei_succeed,
+                                       nodei_fork, nodei_yield, nodei_enable_writes};
 
 int nodei_open_configured(const struct node_config *config, const struct nodei_daemon *daemon,
                           struct node **out, struct base_err *err)

@@ -1,16 +1,17 @@
 /* Whose a data directory is: to own it is to have its lock, catalog, identity, store and schema.
  * The first process that opens it does, and the others ask (node/share/). When the owner ends, the
  * next one that wants something of it becomes it; a daemon, which must own its directory, is let in
- * by an owner that can do without.
+ * by an owner that can do without. A reader never becomes the owner (docs/decisions/0041).
  *
  * Invariants:
- *  1. Catalog and store are not touched before the lock is held, and the lock is the last thing to
+ *  1. Catalog and store are not changed before the lock is held, and the lock is the last thing to
  *     go.
  *  2. Every start has a generation of its own, on disk before anything is served.
  *  3. Order of closing: store (it needs the executor to flush), executor, timestamps, catalog,
  *     lock.
  *  4. The store is given up while no session is inside (node/core/visit.c) and no command of
  *     nodetool runs (owner_lock); who comes in looks whether it is still here. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -34,6 +35,8 @@
 
 #define OWNER_WAIT_NS UINT64_C(10000000000) /* for one who holds the lock to answer */
 #define OWNER_LOOK_US 1000
+#define OWNER_POLL_MAX_US 16000 /* many waiting processes must not starve the owner of CPU time */
+#define OWNER_CHANGES_MAX 1000  /* times that the timeout restarts because the owner changed */
 
 /* Identity. */
 
@@ -224,10 +227,39 @@ void nodei_disown(struct node *node)
 
 /* Owning it. */
 
+/* When this process runs as another user than the directory's owner, creates the directories and
+ * the files of LMDB ahead of the libraries that would create them with the wrong owner. */
+static int create_for_directory_owner(struct node *node, struct base_err *err)
+{
+    static const char *const dirs[] = {"catalog", "store", "store/sst", "store/commitlog"};
+    static const char *const files[] = {"catalog/data.mdb", "catalog/lock.mdb"};
+    char path[NODEI_PATH_LEN_MAX];
+    struct stat dir;
+    int rc = BASE_OK;
+    if (stat(node->dir, &dir) != 0 || dir.st_uid == geteuid())
+        return BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(dirs); i++) {
+        snprintf(path, sizeof path, "%s/%s", node->dir, dirs[i]);
+        rc = nodei_create_directory(path, &dir, 0700 | (dir.st_mode & 0077), err);
+    }
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(files); i++) {
+        struct base_file *file;
+        snprintf(path, sizeof path, "%s/%s", node->dir, files[i]);
+        rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
+        base_file_close(file);
+    }
+    snprintf(path, sizeof path, "%s/catalog", node->dir);
+    if (rc == BASE_OK)
+        rc = base_fs_sync_dir(node->fs, path, err);
+    return rc == BASE_OK ? base_fs_sync_dir(node->fs, node->dir, err) : rc;
+}
+
 /* The directory is ours: its lock is held. */
 static int own(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     int rc = nodei_share_prepare(node, err);
+    if (rc == BASE_OK)
+        rc = create_for_directory_owner(node, err);
     if (rc == BASE_OK)
         rc = open_catalog(node, err);
     if (rc == BASE_OK)
@@ -265,11 +297,21 @@ static int own(struct node *node, const struct nodei_daemon *daemon, struct base
     return BASE_OK;
 }
 
-/* Own the directory, or ask who does. Between two owners nobody answers for a moment, and one may
- * have no room. */
-int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
+static void pause_polling(unsigned *poll_us)
 {
-    const uint64_t end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
+    usleep(*poll_us);
+    if (*poll_us < OWNER_POLL_MAX_US)
+        *poll_us += OWNER_LOOK_US;
+}
+
+/* Own the directory, or ask who does. Between two owners nobody answers for a moment, and one may
+ * have no room. The timeout applies to one owner: a series of short-lived ones is progress. */
+static int attach_as_writer(struct node *node, const struct nodei_daemon *daemon,
+                            struct base_err *err)
+{
+    uint64_t end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
+    unsigned poll_us = OWNER_LOOK_US, changes = 0;
+    long holder = 0;
     bool asked = false;
     for (;;) {
         int rc =
@@ -287,13 +329,100 @@ int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon, st
             continue;
         if (rc == BASE_OK)
             return rc;
-        if (rc != BASE_E_UNAVAILABLE && rc != BASE_E_LIMIT)
+        if (rc != BASE_E_UNAVAILABLE && rc != BASE_E_LIMIT && rc != BASE_E_UNAUTHORIZED)
             return base_err_set(err, rc, "%s", why.text);
+        const long previous = holder;
+        holder = nodei_dirlock_get_holder(node->dir);
+        if (holder != previous && changes++ < OWNER_CHANGES_MAX)
+            end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
         if (base_clock_mono(node->clock).ns > end)
             return base_err_wrap(err, BASE_E_BUSY, "%s", why.text);
-        usleep(OWNER_LOOK_US);
+        pause_polling(&poll_us);
     }
 }
+
+/* Readers. */
+
+static bool may_access(const struct node *node, const char *name, int mode)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    snprintf(path, sizeof path, "%s/%s", node->dir, name);
+    return faccessat(AT_FDCWD, path, mode, AT_EACCESS) == 0;
+}
+
+static bool has_write_permission(const struct node *node)
+{
+    return may_access(node, ".", W_OK) && (may_access(node, "LOCK", W_OK) || errno == ENOENT);
+}
+
+int nodei_choose_access(struct node *node, struct base_err *err)
+{
+    struct stat dir;
+    if (!atomic_load(&node->is_reader)) {
+        atomic_store(&node->is_reader,
+                     !node->settings.listens && may_access(node, "store/CURRENT", F_OK) &&
+                         stat(node->dir, &dir) == 0 &&
+                         (dir.st_uid != geteuid() || !has_write_permission(node)));
+        return BASE_OK;
+    }
+    if (node->settings.listens && node->options_given.len)
+        return base_err_set(err, BASE_E_READONLY,
+                            "a read-only connection cannot run a member of a cluster: use "
+                            "ringlet_connect");
+    if (!may_access(node, "LOCK", F_OK) && !may_access(node, "store", F_OK) && errno == ENOENT)
+        return base_err_set(err, BASE_E_READONLY,
+                            "the directory holds no store, and a read-only connection cannot "
+                            "create one");
+    return BASE_OK;
+}
+
+/* Attaches to the owner if there is one that serves this process, and otherwise to the files. */
+static int attach_as_reader(struct node *node, struct base_err *err)
+{
+    const uint64_t deadline = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
+    for (unsigned poll_us = OWNER_LOOK_US;; pause_polling(&poll_us)) {
+        bool is_locked;
+        int rc = nodei_dirlock_test(node->dir, &is_locked, err);
+        if (rc != BASE_OK)
+            return rc;
+        if (!is_locked || base_clock_mono(node->clock).ns > deadline)
+            break;
+        rc = nodei_attach(node, err);
+        if (rc == BASE_E_UNAUTHORIZED)
+            break;
+        if (rc != BASE_E_UNAVAILABLE && rc != BASE_E_LIMIT)
+            return rc;
+    }
+    return nodei_attach_to_files(node, err);
+}
+
+int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
+{
+    return atomic_load(&node->is_reader) ? attach_as_reader(node, err)
+                                         : attach_as_writer(node, daemon, err);
+}
+
+int nodei_enable_writes(struct node *node, struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (!has_write_permission(node))
+        return base_err_set(err, BASE_E_READONLY, "cannot write to data directory %s: %s",
+                            node->dir, strerror(errno));
+    pthread_rwlock_wrlock(&node->owner_lock);
+    if (atomic_load(&node->reads_files)) {
+        nodei_detach_from_files(node);
+        rc = attach_as_writer(node, NULL, err);
+        if (rc != BASE_OK && node->lock_fd >= 0)
+            nodei_disown(node);
+        atomic_store(&node->reads_files, rc != BASE_OK);
+    }
+    if (rc == BASE_OK)
+        atomic_store(&node->is_reader, false);
+    pthread_rwlock_unlock(&node->owner_lock);
+    return rc;
+}
+
+/* Changes of the owner. */
 
 int nodei_succeed(struct node *node, struct base_err *err)
 {

@@ -325,6 +325,16 @@ int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err)
     return BASE_OK;
 }
 
+/* Returns FILE, in `buffer`, if the link's directory is FILE-ringlet; otherwise NULL. */
+static const char *get_database_of_store(const struct vtabi_link *link, char *buffer, size_t size)
+{
+    const size_t len = strlen(link->dir), suffix_len = strlen(VTABI_STORE_SUFFIX);
+    if (len <= suffix_len || strcmp(link->dir + len - suffix_len, VTABI_STORE_SUFFIX) != 0)
+        return NULL;
+    snprintf(buffer, size, "%.*s", (int)(len - suffix_len), link->dir);
+    return buffer;
+}
+
 static int check_write(void *link, struct base_err *err)
 {
     return vtabi_check_writable(link, err);
@@ -360,13 +370,14 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         options = tls;
         option_count = tls_options(link, tls);
     }
+    char file[4096];
     struct node_config config = {
         .dir = link->dir,
         .options = options,
         .option_count = option_count,
         .temporary = link->temporary,
         .read_only = read_only,
-        .owner_file = database_file(link->host, "main"),
+        .owner_file = is_directory ? get_database_of_store(link, file, sizeof file) : NULL,
         .contacts = link->contacts ? link->dir : NULL,
         .secret_file = link->contacts ? link->host->connect_options[VTABI_CONNECT_SECRET] : NULL,
     };

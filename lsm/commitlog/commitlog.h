@@ -22,6 +22,8 @@ struct lsmi_log_config {
     const char *dir; /* of the segments; made if missing; copied */
     uint64_t segment_size;
     uint64_t low; /* nothing before this position is needed (0: a new store) */
+    /* No file is changed and nothing can be appended. Another process may be writing the log. */
+    bool read_only;
 };
 
 /* Look at the directory; read nothing but names. The log takes appends after lsmi_log_replay. */
@@ -37,6 +39,10 @@ struct lsmi_log_sink {
 BASE_MUST int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                               struct base_err *err);
 
+/* Calls `apply` for the groups that another process has appended to a read-only log since the replay
+ * or the previous call. Returns STALE if a group that was applied earlier has been cancelled. */
+BASE_MUST int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink,
+                                struct base_err *err);
 /* Append one group with one write. *position is where it begins. IO (and the log has stopped),
  * NOSPACE (nothing happened), STOPPED, LIMIT. */
 BASE_MUST int lsmi_log_append(struct lsmi_log *log, struct base_slice group, uint32_t count,

@@ -31,6 +31,7 @@ struct lsmi_log {
     struct base_random *random;
     char *dir;
     uint64_t segment_size, low;
+    bool read_only; /* `low` is then advanced to the first record that was not read yet */
 
     pthread_mutex_t lock;
     pthread_cond_t changed; /* a sync ended, a spare is ready */

@@ -124,6 +124,18 @@ static bool header_unfinished(struct replay *r, const struct lsmi_segment *segme
     return true;
 }
 
+/* Tests whether a record has appeared where the log seemed to end. The later records that a reader
+ * has found are then the work of a concurrent writer and do not indicate corruption. */
+static bool has_tail_grown(struct replay *r)
+{
+    struct lsm_record record;
+    uint64_t size = 0;
+    return segment_open(r, r->end_segment, NULL) == BASE_OK &&
+           lsmi_record_file_get(&r->file, r->end_segment->seed, (uint32_t)r->end, &record, &size,
+                                NULL) == BASE_OK &&
+           size > 0;
+}
+
 /* The first pass: verify, and find the end. */
 static int verify_all(struct replay *r, struct base_err *err)
 {
@@ -149,7 +161,7 @@ static int verify_all(struct replay *r, struct base_err *err)
         if (rc != BASE_OK)
             return rc;
     }
-    if (r->torn && r->synced_max > r->end) {
+    if (r->torn && r->synced_max > r->end && !(r->log->read_only && has_tail_grown(r))) {
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(r->log, r->end_segment->id, path);
         return base_err_set(
@@ -297,9 +309,71 @@ static void begin_writing(struct lsmi_log *log)
     log->replayed = true;
 }
 
+/* Walks the records from log->low to the current end of the log, and stores that position in *end.
+ * Segments are found by their ids, because the writer adds new ones. */
+static int walk_tail(struct replay *r, uint64_t *end, struct base_err *err)
+{
+    *end = r->log->low >> 32 ? r->log->low : lsmi_position(1, LSMI_SEGMENT_START);
+    for (bool ended = true; ended;) {
+        struct lsmi_segment segment = {.id = *end >> 32};
+        uint64_t upto = 0;
+        int rc = segment_open(r, &segment, err);
+        if (rc == BASE_E_NOTFOUND || rc == BASE_E_CORRUPT) { /* its header is not complete yet */
+            base_err_clear(err);
+            return BASE_OK;
+        }
+        if (rc == BASE_OK)
+            rc = segment_walk(r, &segment, &ended, &upto, err);
+        if (rc != BASE_OK)
+            return rc;
+        *end = ended ? lsmi_position(segment.id + 1, LSMI_SEGMENT_START)
+                     : lsmi_position(segment.id, upto);
+    }
+    return BASE_OK;
+}
+
+int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, struct base_err *err)
+{
+    BASE_ASSERT(log->read_only);
+    struct replay r = {.log = log};
+    uint64_t applied_upto;
+    base_buf_init(&r.cancelled, SIZE_MAX / 2);
+    int rc = walk_tail(&r, &r.end, err);
+    for (size_t i = 0; rc == BASE_OK && log->replayed && i < r.cancelled.len; i += 8)
+        if (base_get_le64(r.cancelled.data + i) < log->low)
+            rc = base_err_set(err, BASE_E_STALE, "commit log: a write was cancelled");
+    if (rc == BASE_OK && r.dirty) {
+        r.sink = sink;
+        rc = walk_tail(&r, &applied_upto, err);
+        if (rc == BASE_OK && applied_upto != r.end)
+            rc = base_err_set(err, BASE_E_STALE, "commit log: a segment changed while it was read");
+    }
+    if (rc == BASE_OK)
+        log->low = r.end;
+    lsmi_record_file_fini(&r.file);
+    base_buf_fini(&r.cancelled);
+    return rc;
+}
+
+static int replay_read_only(struct lsmi_log *log, const struct lsmi_log_sink *sink,
+                            struct base_err *err)
+{
+    struct replay r = {.log = log};
+    base_buf_init(&r.cancelled, SIZE_MAX / 2);
+    int rc = verify_all(&r, err);
+    lsmi_record_file_fini(&r.file);
+    base_buf_fini(&r.cancelled);
+    if (rc == BASE_OK)
+        rc = lsmi_log_catch_up(log, sink, err);
+    log->replayed = rc == BASE_OK;
+    return rc;
+}
+
 int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, struct base_err *err)
 {
     BASE_ASSERT(!log->replayed);
+    if (log->read_only)
+        return replay_read_only(log, sink, err);
     struct replay r = {.log = log};
     base_buf_init(&r.cancelled, SIZE_MAX / 2);
     int rc = verify_all(&r, err);
@@ -352,7 +426,7 @@ static int remove_unneeded(struct lsmi_log *log, struct base_err *err)
         struct lsmi_segment *segment = log->oldest;
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, segment->id, path);
-        int rc = base_fs_remove(log->fs, path, err);
+        int rc = log->read_only ? BASE_OK : base_fs_remove(log->fs, path, err);
         if (rc != BASE_OK)
             return rc;
         log->oldest = segment->next;
@@ -388,6 +462,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
                 config->segment_size <= UINT32_MAX);
     log->fs = config->fs;
     log->random = config->random;
+    log->read_only = config->read_only;
     log->segment_size = config->segment_size;
     /* 0.2.0 could name a place inside of the last record that was not needed. */
     log->low = config->low - config->low % LSMI_RECORD_ALIGN;
@@ -395,7 +470,7 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     pthread_cond_init(&log->changed, NULL);
     base_buf_init(&log->buf, (size_t)UINT32_MAX + LSMI_RECORD_HEADER + 2 * LSMI_LOG_BLOCK);
     struct listing listing = {.log = log};
-    int rc = base_fs_mkdir(log->fs, log->dir, err);
+    int rc = log->read_only ? BASE_OK : base_fs_mkdir(log->fs, log->dir, err);
     if (rc == BASE_OK)
         rc = base_fs_list(log->fs, log->dir, list_add, &listing, err);
     if (rc == BASE_OK && listing.rc != BASE_OK)

@@ -69,7 +69,8 @@ static int open_one(struct base_fs *fs, const char *path, struct base_log *log,
         base_logf(log, BASE_LOG_ERROR, "an index file is damaged and will be built anew: %s",
                   err ? err->text : path);
         base_err_clear(err);
-        return base_fs_remove(fs, path, err);
+        rc = base_fs_remove(fs, path, err);
+        return rc == BASE_E_READONLY ? BASE_OK : rc; /* a reader scans the SSTable instead */
     }
     return rc == BASE_OK ? lsmi_component_attach(sst, index_id, component, err) : rc;
 }

@@ -512,6 +512,9 @@ static int run_here(struct node *node, const char *command, const char *const *a
         return base_err_set(err, BASE_E_INVALID, "%s takes no arguments", command);
     if (arg_count < known->arg_count_min || arg_count > known->arg_count_max)
         return base_err_set(err, BASE_E_INVALID, "usage: %s %s", command, known->about.arguments);
+    if (node->is_secondary && (known->flags & CHANGES))
+        return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
+                            command);
     if (node->guest && (node->foreign || (known->flags & LOCAL)))
         return base_err_set(err, BASE_E_INVALID,
                             "%s: this connection stores nothing; ask a node: %s %s", command,

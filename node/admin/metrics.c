@@ -168,11 +168,13 @@ int node_metrics(struct node *node, int (*each)(void *, const char *, const char
     put(&sink, "ringlet_schema_epoch", "", node_schema_epoch(node));
     put(&sink, "ringlet_transactions_total", "",
         atomic_load_explicit(&node->transactions, memory_order_relaxed));
-    if (!node->guest) {
+    pthread_rwlock_rdlock(&node->owner_lock); /* the store stays open meanwhile */
+    if (!node->guest && !atomic_load(&node->elsewhere)) {
         put_store(&sink, node);
         put_lanes(&sink, node);
         put_tables(&sink, node, session);
     }
+    pthread_rwlock_unlock(&node->owner_lock);
     nodei_session_internal_free(session);
     if (sink.rc == 0)
         rc = nodei_metrics_cluster(&sink, node);

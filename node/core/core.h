@@ -227,9 +227,9 @@ struct node {
     struct nodei_attachment *attachment; /* the others' */
     /* Reading without owning the directory (docs/decisions/0041): */
     atomic_bool is_reader;   /* the node does not become the owner before node_enable_writes */
-    atomic_bool reads_files; /* it has no owner to ask, and reads through a replica */
-    bool is_replica;         /* this is such a replica: its catalog and store are read-only */
-    bool has_unbuilt_views;  /* a replica's: a materialized view is incomplete */
+    atomic_bool reads_files; /* it has no owner to ask, and reads through a secondary instance */
+    bool is_secondary;       /* this is such an instance: its catalog and store are read-only */
+    bool has_unbuilt_views;  /* in a secondary instance: a materialized view is incomplete */
     /* Written while the store changes hands, over I/O; read by who uses it outside of a session. */
     pthread_rwlock_t owner_lock;
 };
@@ -271,6 +271,8 @@ BASE_MUST int nodei_settings_resolve(const struct node_config *config,
 BASE_MUST int nodei_registry_open(const struct nodei_life *life, const struct node_config *config,
                                   const struct nodei_daemon *daemon, struct node **out,
                                   struct base_err *err);
+void nodei_init_locks(struct node *node);
+void nodei_destroy_locks(struct node *node);
 BASE_MUST int nodei_check_usable(const struct node *node,
                                  struct base_err *err); /* CLOSED in a forked child */
 /* STOPPED when the store writes no more, NOSPACE when it lately refused a write for a full disk,

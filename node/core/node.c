@@ -15,6 +15,28 @@ struct base_uuid nodei_uuid_v4(struct base_random *random)
     return id;
 }
 
+void nodei_init_locks(struct node *node)
+{
+    pthread_rwlock_init(&node->owner_lock, NULL);
+    pthread_mutex_init(&node->ddl_mutex, NULL);
+    pthread_mutex_init(&node->schema_mutex, NULL);
+    pthread_mutex_init(&node->sessions_mutex, NULL);
+    pthread_mutex_init(&node->views_mutex, NULL);
+    for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
+        pthread_mutex_init(&node->condition_mutexes[i], NULL);
+}
+
+void nodei_destroy_locks(struct node *node)
+{
+    pthread_rwlock_destroy(&node->owner_lock);
+    pthread_mutex_destroy(&node->ddl_mutex);
+    pthread_mutex_destroy(&node->schema_mutex);
+    pthread_mutex_destroy(&node->sessions_mutex);
+    pthread_mutex_destroy(&node->views_mutex);
+    for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
+        pthread_mutex_destroy(&node->condition_mutexes[i]);
+}
+
 const char *node_dir(const struct node *node)
 {
     return node->dir;

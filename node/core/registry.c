@@ -83,7 +83,12 @@ static int identify(const struct node_config *config, struct stat *st, struct ba
                             "data directory %s does not exist, and a read-only connection cannot "
                             "create it",
                             dir);
-    int rc = base_fs_mkdir(node_posix_fs(), dir, err);
+    int rc = BASE_OK;
+    if (geteuid() == 0 && config->owner_file && stat(config->owner_file, st) == 0 &&
+        st->st_uid != 0)
+        rc = nodei_create_directory(dir, st, 0700, err);
+    if (rc == BASE_OK)
+        rc = base_fs_mkdir(node_posix_fs(), dir, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "data directory");
     if (stat(dir, st) != 0)
@@ -129,6 +134,7 @@ static struct node *new_node(const struct node_config *config, const struct stat
     node->guest = config->contacts != NULL;
     node->temporary = config->temporary;
     node->log = config->log;
+    atomic_init(&node->is_reader, config->read_only && !node->guest && !node->temporary);
     return node;
 }
 

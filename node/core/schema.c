@@ -42,7 +42,9 @@ struct base_schema *node_schema(struct node *node)
 {
     const struct nodei_elsewhere *elsewhere =
         atomic_load_explicit(&node->elsewhere, memory_order_acquire);
-    if (elsewhere && atomic_load(&node->schema_epoch) != atomic_load(&node->bulletin->schema_epoch))
+    if (elsewhere &&
+        (atomic_load(&node->reads_files) ||
+         atomic_load(&node->schema_epoch) != atomic_load(&node->bulletin->schema_epoch)))
         elsewhere->follow_schema(node);
     pthread_mutex_lock(&node->schema_mutex);
     struct base_schema *schema = base_schema_acquire(node->schema);
@@ -52,6 +54,10 @@ struct base_schema *node_schema(struct node *node)
 
 uint64_t node_schema_epoch(struct node *node)
 {
+    if (BASE_UNLIKELY(atomic_load_explicit(&node->reads_files, memory_order_relaxed))) {
+        base_schema_release(node_schema(node)); /* no owner publishes the epoch: check the files */
+        return atomic_load(&node->schema_epoch);
+    }
     return atomic_load_explicit(&node->bulletin->schema_epoch, memory_order_acquire);
 }
 
@@ -193,7 +199,7 @@ static int truncate_table(struct node *node, const struct base_schema *schema, s
         stored = lsm_table_find(node->store, table->views[i]->id);
         rc = stored ? lsm_table_truncate(stored, err) : BASE_OK;
     }
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !node->is_secondary)
         rc = cat_local_put_i64(node->catalog, TRUNCATED_EPOCH, (int64_t)epoch, err);
     return rc;
 }
@@ -209,7 +215,7 @@ static int truncate_named(struct node *node, struct base_slice ids, struct base_
         if (stored)
             rc = lsm_table_truncate(stored, err);
     }
-    return rc == BASE_OK && ids.len
+    return rc == BASE_OK && ids.len && !node->is_secondary
                ? cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err)
                : rc;
 }

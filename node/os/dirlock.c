@@ -76,11 +76,33 @@ static int other_kernel(struct base_err *err, const char *dir, long pid)
         dir, pid);
 }
 
-static int busy(struct base_err *err, const char *dir, int fd)
+/* Returns CONFIG if the text names an owner on another kernel and that owner is still counting. The
+ * text alone proves nothing: it may be from before a reboot, or be read while it is rewritten. */
+static int look_for_life(int fd, const char *dir, struct base_err *err)
 {
+    const struct owner before = read_owner(fd);
+    for (int i = 0; i < NODEI_BEATS_MISSED && is_elsewhere(&before); i++) {
+        usleep(NODEI_BEAT_MS * 1000);
+        const struct owner now = read_owner(fd);
+        if (!is_elsewhere(&now))
+            break;
+        if (now.beat != before.beat)
+            return other_kernel(err, dir, before.pid);
+    }
+    return BASE_OK;
+}
+
+static int busy(struct base_err *err, const char *dir, bool far, int fd)
+{
+    int rc = far ? look_for_life(fd, dir, err) : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
     struct owner owner = read_owner(fd);
-    if (is_elsewhere(&owner))
-        return other_kernel(err, dir, owner.pid);
+    if (is_elsewhere(&owner)) /* usually, the new owner has not replaced the text yet */
+        return base_err_set(err, BASE_E_BUSY,
+                            "directory %s is in use by a process that is starting, or by process "
+                            "%ld of another machine",
+                            dir, owner.pid);
     if (owner.pid <= 0)
         return base_err_set(err, BASE_E_BUSY, "directory %s is in use by another process", dir);
     if (owner.pid == (long)getpid())
@@ -89,18 +111,6 @@ static int busy(struct base_err *err, const char *dir, int fd)
             "directory %s is in use by process %ld: this one, through another copy of the library",
             dir, owner.pid);
     return base_err_set(err, BASE_E_BUSY, "directory %s is in use by process %ld", dir, owner.pid);
-}
-
-/* We have the lock; but there somebody else may have one, too. Does the last owner count on? */
-static int look_for_life(int fd, const char *dir, struct base_err *err)
-{
-    const struct owner before = read_owner(fd);
-    for (int i = 0; i < NODEI_BEATS_MISSED && is_elsewhere(&before); i++) {
-        usleep(NODEI_BEAT_MS * 1000);
-        if (read_owner(fd).beat != before.beat)
-            return other_kernel(err, dir, before.pid);
-    }
-    return BASE_OK;
 }
 
 bool nodei_dirlock_is_far(const char *dir)
@@ -139,13 +149,13 @@ int nodei_dirlock_acquire(const char *dir, bool far, int *fd_out, struct base_er
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
     for (;;) {
         /* Told at once: a child that is forked meanwhile closes it. */
-        int fd = *fd_out = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        int fd = *fd_out = nodei_create_file(path, O_NOFOLLOW);
         if (fd < 0)
             return base_err_errno(err, "open", path);
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
         int rc = BASE_OK;
         if (fcntl(fd, F_OFD_SETLK, &lock) != 0)
-            rc = errno == EAGAIN || errno == EACCES ? busy(err, dir, fd)
+            rc = errno == EAGAIN || errno == EACCES ? busy(err, dir, far, fd)
                                                     : base_err_errno(err, "lock", path);
         else if (!still_named(fd, path)) {
             *fd_out = -1;
@@ -163,6 +173,36 @@ int nodei_dirlock_acquire(const char *dir, bool far, int *fd_out, struct base_er
         }
         return rc;
     }
+}
+
+int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
+    *is_locked = true;
+    if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
+        return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0) {
+        *is_locked = errno != ENOENT;
+        return *is_locked ? base_err_errno(err, "open", path) : BASE_OK;
+    }
+    *is_locked = fcntl(fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK;
+    int rc = nodei_dirlock_is_far(dir) ? look_for_life(fd, dir, err) : BASE_OK;
+    close(fd);
+    return rc;
+}
+
+long nodei_dirlock_get_holder(const char *dir)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    snprintf(path, sizeof path, "%s/LOCK", dir);
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0)
+        return 0;
+    const long pid = read_owner(fd).pid;
+    close(fd);
+    return pid;
 }
 
 void nodei_dirlock_release(int fd)

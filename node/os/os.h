@@ -4,6 +4,7 @@
 #define NODE_OS_OS_H
 
 #include <pthread.h>
+#include <sys/stat.h>
 
 #include "base/assert.h"
 #include "base/executor.h"
@@ -15,6 +16,8 @@ struct base_random;
 
 /* POSIX files. Without state: the pointers are valid for ever and shared by all. */
 struct base_fs *node_posix_fs(void);
+/* The same for reading only: every operation that would change something returns READONLY. */
+struct base_fs *nodei_read_only_fs(void);
 /* CLOCK_MONOTONIC and CLOCK_REALTIME. */
 struct base_clock *node_real_clock(void);
 /* getrandom(2): the kernel's cryptographic generator. */
@@ -58,6 +61,11 @@ void node_executor_get_stats(struct base_executor *executor, enum base_lane lane
  * owner's process. CONFIG: a process of another kernel has it. far: is_far's answer; then, after an
  * owner of another kernel that did not end well, this takes some seconds. */
 BASE_MUST int nodei_dirlock_acquire(const char *dir, bool far, int *fd, struct base_err *err);
+/* Sets *is_locked if a process may be holding the lock, without taking it and without needing write
+ * permission. Returns CONFIG if a process of another kernel uses the directory. */
+BASE_MUST int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err);
+/* Returns the process id that the lock file names, or 0. It is a hint and may be out of date. */
+long nodei_dirlock_get_holder(const char *dir);
 /* Does the directory's file system belong to another kernel (9P, virtiofs, NFS …)? Locks may not be
  * seen by all there: the owner must call beat every NODEI_BEAT_MS. */
 bool nodei_dirlock_is_far(const char *dir);
@@ -67,5 +75,17 @@ bool nodei_dirlock_beat(int fd);
 #define NODEI_BEATS_MISSED 4
 void nodei_dirlock_release(int fd); /* the owner's */
 void nodei_dirlock_forget(int fd);  /* a forked child's copy: the owner keeps the lock */
+
+/* Opens a file for reading and writing like open(2) with O_CREAT, O_CLOEXEC and `flags`. A new file
+ * has mode 0600 plus the read and write permissions that its directory gives to group and others.
+ * It gets the directory's group and, if the caller is root, its owner. Returns the descriptor, or
+ * -1 with errno set. */
+int nodei_create_file(const char *path, int flags);
+/* Creates a directory, unless the name exists, with `mode`, the group of `owner` and, if the caller
+ * is root, its user. */
+BASE_MUST int nodei_create_directory(const char *path, const struct stat *owner, mode_t mode,
+                                     struct base_err *err);
+/* Lets the directory's owner connect to a socket that another user has bound in the directory. */
+void nodei_share_socket_with_owner(int dir_fd, const char *name);
 
 #endif

@@ -201,11 +201,11 @@ static const struct base_file_ops posix_file_ops = {
 
 /* Names. */
 
-static int open_retry(const char *path, int flags, mode_t mode)
+static int open_retry(const char *path, int flags)
 {
     int fd;
     do {
-        fd = open(path, flags, mode);
+        fd = flags & O_CREAT ? nodei_create_file(path, flags) : open(path, flags);
     } while (fd < 0 && errno == EINTR);
     return fd;
 }
@@ -224,7 +224,7 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     struct posix_file *file = malloc(sizeof *file + len);
     if (!file)
         return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
-    file->fd = open_retry(path, how, 0600);
+    file->fd = open_retry(path, how);
     if (file->fd < 0) {
         free(file);
         return base_err_errno(err, "open", path);
@@ -233,7 +233,7 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     file->streams = flags & BASE_OPEN_STREAM;
     if ((flags & BASE_OPEN_DIRECT) && (flags & BASE_OPEN_WRITE))
         file->direct_fd =
-            open_retry(path, O_CLOEXEC | O_WRONLY | O_DIRECT, 0); /* refused (tmpfs): without */
+            open_retry(path, O_CLOEXEC | O_WRONLY | O_DIRECT); /* refused (tmpfs): without */
     file->file.ops = &posix_file_ops;
     memcpy(file->path, path, len);
     *out = &file->file;
@@ -307,7 +307,7 @@ static int posix_list(struct base_fs *fs, const char *path, int (*each)(void *, 
 static int posix_sync_dir(struct base_fs *fs, const char *path, struct base_err *err)
 {
     (void)fs;
-    int fd = open_retry(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    int fd = open_retry(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return base_err_errno(err, "open directory", path);
     int rc;
@@ -333,5 +333,44 @@ static const struct base_fs_ops posix_fs_ops = {
 struct base_fs *node_posix_fs(void)
 {
     static struct base_fs fs = {.ops = &posix_fs_ops}; /* never written */
+    return &fs;
+}
+
+/* The read-only implementation. */
+
+static int refuse_change(struct base_fs *fs, const char *path, struct base_err *err)
+{
+    (void)fs;
+    return base_err_set(err, BASE_E_READONLY, "cannot change %s: the store is open read-only",
+                        path);
+}
+
+static int refuse_new_name(struct base_fs *fs, const char *from, const char *to,
+                           struct base_err *err)
+{
+    (void)from;
+    return refuse_change(fs, to, err);
+}
+
+static int open_read_only(struct base_fs *fs, const char *path, int flags, struct base_file **out,
+                          struct base_err *err)
+{
+    return flags & (BASE_OPEN_WRITE | BASE_OPEN_CREATE) ? refuse_change(fs, path, err)
+                                                        : posix_open(fs, path, flags, out, err);
+}
+
+struct base_fs *nodei_read_only_fs(void)
+{
+    static const struct base_fs_ops ops = {
+        .open = open_read_only,
+        .remove = refuse_change,
+        .rename = refuse_new_name,
+        .link = refuse_new_name,
+        .mkdir = refuse_change,
+        .rmdir = refuse_change,
+        .list = posix_list,
+        .sync_dir = refuse_change,
+    };
+    static struct base_fs fs = {.ops = &ops}; /* never written */
     return &fs;
 }

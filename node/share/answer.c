@@ -146,6 +146,10 @@ static int answer_page(struct nodei_answerer *a, struct base_reader *in, struct 
         p.table = base_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
     if (!p.table)
         rc = base_err_set(err, BASE_E_STALE, "there is no such table any more");
+    else if (p.table->view && a->node->has_unbuilt_views)
+        rc = base_err_set(err, BASE_E_UNAVAILABLE,
+                          "a materialized view is not completely built, and a reader cannot build "
+                          "it: retry after a process with write permission has opened the store");
     if (rc == BASE_OK)
         rc = nodei_check_consistency(p.consistency, false, err);
     if (rc == BASE_OK)
@@ -300,4 +304,20 @@ int nodei_answer(struct nodei_answerer *a, struct base_slice question, struct ba
     memcpy(out->data + head_len, err.text, text_len);
     out->len = head_len + text_len + kept;
     return BASE_OK;
+}
+
+int nodei_answer_locally(struct node *node, const struct base_slice *parts, size_t count,
+                         struct base_buf *answer, struct base_err *err)
+{
+    struct nodei_answerer answerer;
+    struct base_buf question;
+    base_buf_init(&question, SIZE_MAX / 2);
+    int rc = nodei_answerer_init(&answerer, node, err);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        rc = base_buf_put_slice(&question, parts[i]);
+    if (rc == BASE_OK)
+        rc = nodei_answer(&answerer, base_buf_view(&question), answer);
+    nodei_answerer_fini(&answerer);
+    base_buf_fini(&question);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_words(rc));
 }

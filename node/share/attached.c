@@ -41,6 +41,7 @@ struct line { /* to the owner */
 struct nodei_attachment {
     struct nodei_pool lines;
     _Atomic uint64_t owner;
+    struct nodei_secondary *secondary;
 };
 
 /* Coming. */
@@ -127,13 +128,20 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     int dir = open(node->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), rc = BASE_OK;
     *out = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     nodei_share_address(dir, &address);
+    struct ucred server;
+    socklen_t len = sizeof server;
     if (dir < 0 || *out < 0 ||
-        connect(*out, (const struct sockaddr *)&address, sizeof address) != 0) {
-        rc =
-            base_err_set(err, BASE_E_UNAVAILABLE, "nobody answers at %s/" NODEI_SHARE_SOCKET ": %s",
-                         node->dir, strerror(errno));
-        if (*out >= 0)
-            close(*out);
+        connect(*out, (const struct sockaddr *)&address, sizeof address) != 0)
+        rc = base_err_set(err, errno == EACCES ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
+                          "nobody answers at %s/" NODEI_SHARE_SOCKET ": %s", node->dir,
+                          strerror(errno));
+    else if (getsockopt(*out, SOL_SOCKET, SO_PEERCRED, &server, &len) == 0 &&
+             !nodei_share_admits(node, server.uid, geteuid()))
+        rc = base_err_set(err, BASE_E_UNAUTHORIZED,
+                          "the process that owns %s runs as user %ld and does not serve this user",
+                          node->dir, (long)server.uid);
+    if (rc != BASE_OK && *out >= 0) {
+        close(*out);
         *out = -1;
     }
     if (dir >= 0)
@@ -223,6 +231,7 @@ struct ask {
     size_t count;
     bool once; /* it must not be asked again when the owner goes with it */
     struct line *line;
+    bool from_files; /* the secondary instance answers it */
 };
 
 static struct nodei_patience patience_of(const struct ask *ask)
@@ -266,10 +275,20 @@ static int ask_begin(struct ask *ask, struct base_err *err)
     const struct nodei_patience patience = patience_of(ask);
     if (!a)
         return base_err_no_memory(err, "ask the directory's owner");
-    for (;;) {
+    for (bool searched = false;; searched = true) {
+        ask->from_files = false;
         if (!atomic_load_explicit(&node->elsewhere, memory_order_acquire))
             return BASE_OK;
         uint64_t owner = atomic_load(&a->owner);
+        if (atomic_load(&node->reads_files)) {
+            ask->from_files = true;
+            if (searched || nodei_secondary_get_epoch(a->secondary) != NODEI_EPOCH_UNKNOWN)
+                return BASE_OK;
+            int rc = find_owner(node, owner, err); /* the catalog changed: there may be one now */
+            if (rc != BASE_OK)
+                return rc;
+            continue;
+        }
         int rc = find_line(ask, err);
         if (rc == BASE_OK && (ask->line->owner != owner ||
                               (ask->once && nodei_channel_is_over(&ask->line->channel)))) {
@@ -283,7 +302,7 @@ static int ask_begin(struct ask *ask, struct base_err *err)
             return rc;
         line_free(ask->node->attachment, ask->line);
         ask->line = NULL;
-        if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE)
+        if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE && rc != BASE_E_UNAUTHORIZED)
             return rc;
         rc = find_owner(node, owner, err);
         if (rc != BASE_OK)
@@ -291,29 +310,16 @@ static int ask_begin(struct ask *ask, struct base_err *err)
     }
 }
 
-/* By ourselves: the owner went, and we are it. */
-static int answer_here(const struct ask *ask, struct base_buf *answer, struct base_err *err)
-{
-    struct nodei_answerer answerer;
-    struct base_buf question;
-    base_buf_init(&question, SIZE_MAX / 2);
-    int rc = nodei_answerer_init(&answerer, ask->node, err);
-    for (size_t i = 0; rc == BASE_OK && i < ask->count; i++)
-        rc = base_buf_put_slice(&question, ask->parts[i]);
-    if (rc == BASE_OK)
-        rc = nodei_answer(&answerer, base_buf_view(&question), answer);
-    nodei_answerer_fini(&answerer);
-    base_buf_fini(&question);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_words(rc));
-}
-
 /* The answer, in the place of what `answer` had. CLOSED: the owner went before it came. */
 static int ask_end(struct ask *ask, struct base_buf *answer, struct base_err *err)
 {
     const struct nodei_patience patience = patience_of(ask);
     base_buf_reset(answer);
-    if (!ask->line)
-        return answer_here(ask, answer, err);
+    if (ask->from_files)
+        return nodei_secondary_answer(ask->node->attachment->secondary, ask->node, ask->parts,
+                                      ask->count, answer, err);
+    if (!ask->line) /* this process has become the owner */
+        return nodei_answer_locally(ask->node, ask->parts, ask->count, answer, err);
     int rc = nodei_channel_receive(&ask->line->channel, answer, &patience, err);
     if (rc == BASE_OK)
         line_give(ask->node->attachment, ask->line);
@@ -384,6 +390,9 @@ static int read_schema(struct node *node, struct base_err *err)
 static void follow_schema(struct node *node)
 {
     struct base_err err;
+    if (atomic_load(&node->reads_files) && node->attachment &&
+        nodei_secondary_get_epoch(node->attachment->secondary) == atomic_load(&node->schema_epoch))
+        return;
     (void)read_schema(node, &err); /* then the old one is good, until the next time */
 }
 
@@ -392,6 +401,8 @@ static void renew_timestamps(struct node *node)
     struct base_buf answer;
     struct base_slice body;
     struct base_err err;
+    if (atomic_load(&node->is_reader)) /* its timestamps are never stored */
+        return;
     base_buf_init(&answer, SIZE_MAX / 2);
     (void)ask_short(node, NODEI_ASK_TIMESTAMP, &answer, &body, &err); /* else the next one asks */
     base_buf_fini(&answer);
@@ -424,8 +435,11 @@ static const struct nodei_elsewhere elsewhere = {follow_schema, renew_timestamps
 static struct nodei_attachment *attachment_new(void)
 {
     struct nodei_attachment *a = calloc(1, sizeof *a);
-    if (a)
-        pthread_mutex_init(&a->lines.mutex, NULL);
+    if (!a || !(a->secondary = nodei_secondary_new())) {
+        free(a);
+        return NULL;
+    }
+    pthread_mutex_init(&a->lines.mutex, NULL);
     return a;
 }
 
@@ -441,9 +455,23 @@ int nodei_attach(struct node *node, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     line_give(node->attachment, line);
-    atomic_store(&node->elsewhere, &elsewhere);
-    node->backend = &nodei_backend_attached;
-    return BASE_OK;
+    nodei_detach_from_files(node);
+    return nodei_share_turn_away(node);
+}
+
+int nodei_attach_to_files(struct node *node, struct base_err *err)
+{
+    if (nodei_share_turn_away(node) != BASE_OK)
+        return base_err_no_memory(err, "attach");
+    atomic_fetch_add(&node->attachment->owner, 1);
+    atomic_store(&node->reads_files, true);
+    return nodei_secondary_refresh(node->attachment->secondary, node, err);
+}
+
+void nodei_detach_from_files(struct node *node)
+{
+    if (atomic_exchange(&node->reads_files, false) && node->attachment)
+        nodei_secondary_unload(node->attachment->secondary);
 }
 
 int nodei_attach_schema(struct node *node, struct base_err *err)
@@ -503,6 +531,7 @@ void nodei_detach(struct node *node)
         return;
     for (struct line *line; (line = line_take(a)) != NULL;)
         line_free(a, line);
+    nodei_secondary_free(a->secondary);
     pthread_mutex_destroy(&a->lines.mutex);
     free(a);
     node->attachment = NULL;
@@ -546,7 +575,9 @@ static int write_there(struct node_session *session, const struct base_table *ta
         {head, (size_t)(p - head)}, what->condition, what->mutations};
     base_buf_init(&answer, SIZE_MAX / 2);
     const bool again = !what->condition.len && !nodei_write_counts(session, table);
-    int rc = nodei_ask_owner(session->node, session, parts, BASE_COUNT(parts), again, &answer,
+    int rc = node_enable_writes(session->node, err);
+    if (rc == BASE_OK)
+        rc = nodei_ask_owner(session->node, session, parts, BASE_COUNT(parts), again, &answer,
                              &body, err);
     if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,

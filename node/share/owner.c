@@ -7,8 +7,7 @@
  * Invariants:
  *  1. A guest is in the list from its coming until its thread has ended; its channel is there from
  *     the greeting until then.
- *  2. Nobody is let in but processes of this user (the directory is private; what root may, it
- *     may).
+ *  2. Only processes of this user, of the directory's owner and of root are accepted.
  *  3. A forked child keeps none of these sockets: else nobody would notice its parent's end. */
 #include <errno.h>
 #include <fcntl.h>
@@ -154,8 +153,10 @@ static int hear_greeting(const struct visitor *v, enum nodei_wish *wish, struct 
 {
     struct nodei_greeting greeting;
     uint8_t text[NODEI_GREETING_TEXT_MAX];
-    if (!read_all(v->socket, &greeting, sizeof greeting) ||
-        greeting.magic != NODEI_GREETING_MAGIC || greeting.text_len > sizeof text ||
+    if (!read_all(v->socket, &greeting, sizeof greeting)) /* the client may simply retry */
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the handshake timed out or the owner is closing");
+    if (greeting.magic != NODEI_GREETING_MAGIC || greeting.text_len > sizeof text ||
         !read_all(v->socket, text, greeting.text_len))
         return base_err_set(err, BASE_E_CORRUPT, "the greeting is none");
     if (greeting.version != NODEI_SHARE_VERSION)
@@ -300,6 +301,12 @@ static void *visit(void *ctx)
 
 /* Coming and going. */
 
+bool nodei_share_admits(const struct node *node, uid_t server, uid_t client)
+{
+    struct stat dir;
+    return client == server || client == 0 || (stat(node->dir, &dir) == 0 && client == dir.st_uid);
+}
+
 static int check_room(const struct nodei_sharing *sharing, pid_t pid, struct base_err *err)
 {
     unsigned own = 0;
@@ -328,7 +335,7 @@ static struct visitor *take_in(struct nodei_sharing *sharing, int *refused, stru
     }
     struct visitor *v = calloc(1, sizeof *v);
     if (!v || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &len) != 0 ||
-        (who.uid != geteuid() && who.uid != 0)) {
+        !nodei_share_admits(sharing->node, geteuid(), who.uid)) {
         close(socket);
         free(v);
         return NULL;
@@ -450,6 +457,8 @@ static int make_listener(struct nodei_sharing *sharing, struct base_err *err)
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
         rc = failed(err, "listen on " NODEI_SHARE_SOCKET);
+    else
+        nodei_share_socket_with_owner(dir, NODEI_SHARE_SOCKET);
     close(dir);
     return rc;
 }

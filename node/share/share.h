@@ -18,8 +18,13 @@ void nodei_share_let_in(struct node *node);
 void nodei_share_close(struct node *node);
 
 /* The others. UNAVAILABLE: nobody answers (yet, or any more); VERSION, CONFIG, LIMIT: it refuses,
- * and says why. */
+ * and says why; UNAUTHORIZED: it does not accept this user. */
 BASE_MUST int nodei_attach(struct node *node, struct base_err *err);
+/* Makes a reader use its secondary instance, which is loaded or brought up to date. Returns BUSY if
+ * concurrent writes prevent a consistent state, or the error of reading the files. */
+BASE_MUST int nodei_attach_to_files(struct node *node, struct base_err *err);
+/* Stops using the secondary instance, if there is one, and frees its memory. */
+void nodei_detach_from_files(struct node *node);
 /* … and then, when it is the first time, its schema. Not under the node's owner_lock: the owner may
  * have gone meanwhile, and another one is looked for. */
 BASE_MUST int nodei_attach_schema(struct node *node, struct base_err *err);

@@ -56,6 +56,28 @@ void nodei_answerer_fini(struct nodei_answerer *a);
 BASE_MUST int nodei_answer(struct nodei_answerer *a, struct base_slice question,
                            struct base_buf *out);
 
+/* Answers the request that consists of `parts` from a node of this process. */
+BASE_MUST int nodei_answer_locally(struct node *node, const struct base_slice *parts, size_t count,
+                                   struct base_buf *answer, struct base_err *err);
+
+/* The secondary instance of a reader (secondary.c). All but _free are thread-safe. `reader` supplies
+ * the directory and the settings, and must outlive the instance. */
+struct nodei_secondary;
+struct nodei_secondary *nodei_secondary_new(void); /* not loaded; NULL if out of memory */
+void nodei_secondary_free(struct nodei_secondary *s);
+void nodei_secondary_unload(struct nodei_secondary *s);
+BASE_MUST int nodei_secondary_refresh(struct nodei_secondary *s, const struct node *reader,
+                                      struct base_err *err);
+/* Returns its schema epoch, or NODEI_EPOCH_UNKNOWN if it is not loaded or the catalog changed. */
+uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s);
+/* Refreshes the instance and answers a request from it. */
+BASE_MUST int nodei_secondary_answer(struct nodei_secondary *s, const struct node *reader,
+                                     const struct base_slice *parts, size_t count,
+                                     struct base_buf *answer, struct base_err *err);
+
+/* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
+bool nodei_share_admits(const struct node *node, uid_t server, uid_t client);
+
 /* Ask the owner, and wait for all of the answer; `again`: once more when the owner went with the
  * question, else that is UNKNOWN. (attached.c) */
 BASE_MUST int nodei_ask_owner(struct node *node, struct node_session *session,

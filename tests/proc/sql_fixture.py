@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 import unittest
 
 BUILD = os.path.abspath(os.environ.get("RINGLET_BUILD", "."))
@@ -28,18 +29,35 @@ def cql(db, text):
     return rows(db, "SELECT ringlet_cql(?)", text)[0][0]
 
 
+def run_in_child(function, *arguments):
+    pid = os.fork()
+    if pid:
+        return pid
+    try:
+        function(*arguments)
+        os._exit(0)
+    except BaseException:
+        traceback.print_exc()
+        os._exit(1)
+
+
+def wait_for(pid):
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+
 class Node:
     """A `ringlet node` on free ports. `urls` has its address for each of the two protocols."""
 
-    def __init__(self):
+    def __init__(self, data=None):
         self.directory = tempfile.TemporaryDirectory(prefix="ringlet-node-")
         os.environ["XDG_STATE_HOME"] = self.directory.name + "/state"  # where clients find the node's token
         with socket.create_server((ADDRESS, 0)) as one, socket.create_server((ADDRESS, 0)) as two:
             http, native = one.getsockname(), two.getsockname()
         self.urls = {"http": "http://%s:%d" % http, "cassandra": "cassandra://%s:%d" % native}
         self.process = subprocess.Popen(
-            [BUILD + "/ringlet", "node", "--data", self.directory.name + "/data", "--listen", "%s:%d" % http,
-             "--cql", "%s:%d" % native], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            [BUILD + "/ringlet", "node", "--data", data or self.directory.name + "/data",
+             "--listen", "%s:%d" % http, "--cql", "%s:%d" % native],
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         while self.process.poll() is None:
             with socket.socket() as probe:
                 if probe.connect_ex(native) == 0:

@@ -85,6 +85,20 @@ START_TEST(another_kernels_owner_is_seen_by_its_count)
 }
 END_TEST
 
+/* After a reboot, the file names the old kernel until the new owner, which already holds the lock,
+ * has rewritten it. A process that arrives in between must get an error on which it retries. */
+START_TEST(text_from_before_a_reboot_means_busy)
+{
+    int fd, second;
+    ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &fd, &err), 0);
+    FILE *f = fopen(lock_path, "w");
+    fputs("77\nearlier-boot\n0\n", f);
+    fclose(f);
+    ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &second, &err), BASE_E_BUSY);
+    nodei_dirlock_release(fd);
+}
+END_TEST
+
 START_TEST(a_stale_text_is_harmless)
 {
     FILE *f = fopen(lock_path, "w");
@@ -156,6 +170,7 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_second_owner_is_told_who_has_it);
     tcase_add_test(tc, another_kernels_owner_is_seen_by_its_count);
+    tcase_add_test(tc, text_from_before_a_reboot_means_busy);
     tcase_add_test(tc, a_stale_text_is_harmless);
     tcase_add_test(tc, the_lock_ends_with_the_process);
     tcase_add_test(tc, copies_of_the_descriptor);

@@ -1,0 +1,267 @@
+/* A secondary instance: a private, read-only node on the files of a data directory, comparable to
+ * RocksDB's secondary instance. It answers the requests of a reader that has no owner to ask.
+ * docs/decisions/0041 explains why its results are consistent although it takes no lock.
+ *
+ * Invariants:
+ *  1. All file access goes through nodei_read_only_fs, which refuses every change.
+ *  2. Requests are answered under `lock`. Loading and catching up hold it exclusively, so a request
+ *     never sees a part of a transaction and no read is open when the store is closed.
+ *  3. `is_idle` means that no process held the directory's lock after `head` was read. The files
+ *     then cannot change before the catalog does. */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/fs.h"
+#include "catalog/lmdb_file.h"
+#include "lsm/lsm.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+#include "node/session/session.h"
+#include "node/share/share_private.h"
+#include "ring/members.h"
+
+#define LOAD_TIMEOUT_NS UINT64_C(10000000000)
+#define LOAD_RETRY_US 2000
+
+struct nodei_secondary {
+    pthread_rwlock_t lock;
+    struct node *node; /* NULL: not loaded */
+    struct base_file *catalog_file;
+    struct cat_file_head head; /* of the catalog, before loading */
+    bool is_idle;
+};
+
+struct nodei_secondary *nodei_secondary_new(void)
+{
+    struct nodei_secondary *s = calloc(1, sizeof *s);
+    if (s)
+        pthread_rwlock_init(&s->lock, NULL);
+    return s;
+}
+
+static void unload(struct nodei_secondary *s)
+{
+    struct node *node = s->node;
+    base_file_close(s->catalog_file);
+    s->catalog_file = NULL;
+    s->node = NULL;
+    if (!node)
+        return;
+    int rc = lsm_close(node->store, UINT64_MAX, NULL);
+    BASE_ASSERT(rc != BASE_E_BUSY);
+    if (node->executor)
+        node_executor_close(node->executor);
+    if (node->catalog)
+        cat_close(node->catalog);
+    nodei_schema_close(node);
+    nodei_destroy_locks(node);
+    free(node);
+}
+
+void nodei_secondary_unload(struct nodei_secondary *s)
+{
+    pthread_rwlock_wrlock(&s->lock);
+    unload(s);
+    pthread_rwlock_unlock(&s->lock);
+}
+
+void nodei_secondary_free(struct nodei_secondary *s)
+{
+    unload(s);
+    pthread_rwlock_destroy(&s->lock);
+    free(s);
+}
+
+/* Loading. */
+
+static struct node *new_node(const struct node *reader)
+{
+    struct node *node = calloc(1, sizeof *node);
+    if (!node)
+        return NULL;
+    node->is_secondary = true;
+    node->dir = reader->dir; /* borrowed */
+    node->lock_fd = node->bulletin_fd = -1;
+    node->settings = reader->settings;
+    node->cql_limits = reader->cql_limits;
+    node->log = reader->log;
+    node->fs = nodei_read_only_fs();
+    node->clock = reader->clock;
+    node->random = reader->random;
+    node->started = reader->started;
+    node->bulletin = &node->own_bulletin;
+    node->backend = &nodei_backend_store;
+    atomic_store(&node->own_bulletin.limit_us, INT64_MAX); /* no timestamp is ever stored */
+    nodei_init_locks(node);
+    return node;
+}
+
+static int open_catalog(struct nodei_secondary *s, struct base_err *err)
+{
+    struct node *node = s->node;
+    char path[NODEI_PATH_LEN_MAX];
+    bool is_locked = true;
+    if (snprintf(path, sizeof path, "%s/catalog/data.mdb", node->dir) >= (int)sizeof path)
+        return base_err_set(err, BASE_E_LIMIT, "the path is too long");
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &s->catalog_file, err);
+    if (rc == BASE_OK)
+        rc = cat_file_read_head(s->catalog_file, path, &s->head, err);
+    int tested = nodei_dirlock_test(node->dir, &is_locked, rc == BASE_OK ? err : NULL);
+    s->is_idle = !is_locked;
+    if (rc == BASE_OK)
+        rc = tested;
+    if (rc == BASE_OK)
+        rc = cat_open_file(node->fs, path, &node->catalog, err);
+    if (rc == BASE_OK)
+        rc = cat_identity_get(node->catalog, &node->identity, err);
+    if (rc == BASE_OK)
+        memcpy(node->settings.cluster_name, node->identity.cluster_name,
+               sizeof node->identity.cluster_name);
+    return rc == BASE_OK ? nodei_versions_check(node, err) : rc;
+}
+
+static int check_standalone(struct node *node, struct base_err *err)
+{
+    struct ring_state *ring;
+    int rc = nodei_ring_load(node, &ring, err);
+    if (rc == BASE_OK && ring && ring->member_count > 1)
+        rc = base_err_set(err, BASE_E_CONFIG,
+                          "the directory belongs to a member of cluster \"%s\" and holds only a "
+                          "part of its data: read through the cluster with ringlet_connect",
+                          node->identity.cluster_name);
+    ring_state_release(ring);
+    return rc;
+}
+
+static int open_store(struct node *node, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct lsm_options options;
+    snprintf(path, sizeof path, "%s/store", node->dir);
+    int rc = node_executor_open(&node->executor, err); /* it gets no job, so it starts no thread */
+    if (rc != BASE_OK)
+        return rc;
+    lsm_options_init(&options);
+    options.read_only = true;
+    options.dir = path;
+    options.fs = node->fs;
+    options.clock = node->clock;
+    options.random = node->random;
+    options.executor = node->executor;
+    options.log = node->log;
+    options.cache_size_max = node->settings.file_cache_size;
+    return lsm_open(&options, &node->store, err);
+}
+
+/* Building a view that is incomplete fails at its first write. */
+static void check_views(struct node *node)
+{
+    struct base_err err = {0};
+    node->has_unbuilt_views = nodei_build_views(node, &err) != BASE_OK;
+}
+
+static bool has_catalog_changed(const struct nodei_secondary *s)
+{
+    return cat_file_has_changed(s->catalog_file, &s->head);
+}
+
+/* Makes one attempt. *retry is set if a failure may be due to a concurrent writer. */
+static int try_load(struct nodei_secondary *s, const struct node *reader, bool *retry,
+                    struct base_err *err)
+{
+    *retry = false;
+    s->head = (struct cat_file_head){0};
+    s->node = new_node(reader);
+    if (!s->node)
+        return base_err_no_memory(err, NULL);
+    int rc = open_catalog(s, err);
+    if (rc == BASE_OK)
+        rc = check_standalone(s->node, err);
+    if (rc == BASE_OK)
+        rc = open_store(s->node, err);
+    if (rc == BASE_OK)
+        rc = nodei_schema_open(s->node, err);
+    if (rc == BASE_OK)
+        rc = lsm_replay(s->node->store, err);
+    if (rc == BASE_OK)
+        rc = nodei_schema_heal(s->node, err);
+    if (rc == BASE_OK)
+        check_views(s->node);
+    const bool changed = s->head.page_size && has_catalog_changed(s);
+    if (rc == BASE_OK && changed)
+        rc = base_err_set(err, BASE_E_STALE, "the catalog changed");
+    *retry = (changed || !s->is_idle) && (rc == BASE_E_STALE || rc == BASE_E_CORRUPT ||
+                                          rc == BASE_E_NOTFOUND || rc == BASE_E_BUSY);
+    if (rc != BASE_OK)
+        unload(s);
+    return rc;
+}
+
+static int load(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
+{
+    const uint64_t deadline = base_clock_mono(reader->clock).ns + LOAD_TIMEOUT_NS;
+    bool retry;
+    int rc;
+    while ((rc = try_load(s, reader, &retry, err)) != BASE_OK && retry) {
+        if (base_clock_mono(reader->clock).ns > deadline)
+            return base_err_wrap(err, BASE_E_BUSY,
+                                 "cannot get a consistent state of %s while another process is "
+                                 "writing it; retry, or read as the user who runs that process",
+                                 reader->dir);
+        usleep(LOAD_RETRY_US);
+    }
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "read the files of the store");
+    base_err_clear(err);
+    return BASE_OK;
+}
+
+/* Brings the instance up to date. The caller holds the lock exclusively. */
+static int refresh(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
+{
+    if (s->node && (s->is_idle || lsm_catch_up(s->node->store, err) == BASE_OK) &&
+        !has_catalog_changed(s)) {
+        if (s->node->has_unbuilt_views)
+            check_views(s->node);
+        return BASE_OK;
+    }
+    unload(s);
+    return load(s, reader, err);
+}
+
+int nodei_secondary_refresh(struct nodei_secondary *s, const struct node *reader,
+                            struct base_err *err)
+{
+    pthread_rwlock_wrlock(&s->lock);
+    int rc = refresh(s, reader, err);
+    pthread_rwlock_unlock(&s->lock);
+    return rc;
+}
+
+/* Requests. */
+
+uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s)
+{
+    pthread_rwlock_rdlock(&s->lock);
+    const uint64_t epoch = s->node && !has_catalog_changed(s) ? atomic_load(&s->node->schema_epoch)
+                                                              : NODEI_EPOCH_UNKNOWN;
+    pthread_rwlock_unlock(&s->lock);
+    return epoch;
+}
+
+int nodei_secondary_answer(struct nodei_secondary *s, const struct node *reader,
+                           const struct base_slice *parts, size_t count, struct base_buf *answer,
+                           struct base_err *err)
+{
+    int rc = BASE_OK;
+    pthread_rwlock_rdlock(&s->lock);
+    if (!s->node || !s->is_idle || has_catalog_changed(s)) {
+        pthread_rwlock_unlock(&s->lock);
+        pthread_rwlock_wrlock(&s->lock);
+        rc = refresh(s, reader, err);
+    }
+    if (rc == BASE_OK)
+        rc = nodei_answer_locally(s->node, parts, count, answer, err);
+    pthread_rwlock_unlock(&s->lock);
+    return rc;
+}
