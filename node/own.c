@@ -36,7 +36,8 @@
 #define OWNER_WAIT_NS UINT64_C(10000000000) /* for one who holds the lock to answer */
 #define OWNER_LOOK_US 1000
 #define OWNER_POLL_MAX_US 16000 /* many waiting processes must not starve the owner of CPU time */
-#define OWNER_CHANGES_MAX 1000  /* times that the timeout restarts because the owner changed */
+#define DAEMON_PRIORITY_NS UINT64_C(2000000000) /* how long others leave the lock to a daemon */
+#define OWNER_CHANGES_MAX 1000 /* times that the timeout restarts because the owner changed */
 
 /* Identity. */
 
@@ -310,12 +311,17 @@ static int attach_as_writer(struct node *node, const struct nodei_daemon *daemon
                             struct base_err *err)
 {
     uint64_t end = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;
+    const uint64_t defer_until = base_clock_mono(node->clock).ns + DAEMON_PRIORITY_NS;
     unsigned poll_us = OWNER_LOOK_US, changes = 0;
     long holder = 0;
     bool asked = false;
     for (;;) {
-        int rc =
-            nodei_dirlock_acquire(node->dir, nodei_dirlock_is_far(node->dir), &node->lock_fd, err);
+        /* Without this, a busy process takes the lock back before the daemon that asked for it. */
+        const bool defer = !daemon && base_clock_mono(node->clock).ns < defer_until &&
+                           nodei_dirlock_is_daemon_waiting(node->dir);
+        int rc = defer ? BASE_E_BUSY
+                       : nodei_dirlock_acquire(node->dir, nodei_dirlock_is_far(node->dir),
+                                               &node->lock_fd, err);
         if (rc == BASE_OK)
             return own(node, daemon, err);
         if (rc != BASE_E_BUSY)
@@ -398,8 +404,13 @@ static int attach_as_reader(struct node *node, struct base_err *err)
 
 int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
-    return atomic_load(&node->is_reader) ? attach_as_reader(node, err)
-                                         : attach_as_writer(node, daemon, err);
+    if (atomic_load(&node->is_reader))
+        return attach_as_reader(node, err);
+    const int announcement = daemon ? nodei_dirlock_announce_daemon(node->dir) : -1;
+    int rc = attach_as_writer(node, daemon, err);
+    if (announcement >= 0)
+        close(announcement);
+    return rc;
 }
 
 int nodei_enable_writes(struct node *node, struct base_err *err)

@@ -205,6 +205,27 @@ long nodei_dirlock_get_holder(const char *dir)
     return pid;
 }
 
+int nodei_dirlock_announce_daemon(const char *dir)
+{
+    struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 || fcntl(fd, F_OFD_SETLK, &lock) == 0)
+        return fd;
+    close(fd);
+    return -1;
+}
+
+bool nodei_dirlock_is_daemon_waiting(const char *dir)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    const bool waiting = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    close(fd);
+    return waiting;
+}
+
 void nodei_dirlock_release(int fd)
 {
     struct flock unlock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
