@@ -92,6 +92,7 @@ libnode_la_SOURCES = \
 	node/foreign/assignments.c \
 	node/foreign/backend.c \
 	node/foreign/connections.c \
+	node/foreign/data_size.c \
 	node/foreign/follow.c \
 	node/foreign/foreign.h \
 	node/foreign/foreign_private.h \
@@ -103,6 +104,7 @@ libnode_la_SOURCES = \
 	node/foreign/statement.c \
 	node/foreign/where.c \
 	node/foreign/write.c \
+	node/foreign/write_checks.c \
 	node/fork.c \
 	node/node_private.h \
 	node/open.c \
@@ -135,6 +137,7 @@ libnode_la_SOURCES = \
 	node/query/tracing.c \
 	node/query/view_status.c \
 	node/services.c \
+	node/session/availability.c \
 	node/session/backend.h \
 	node/session/checked_reads.c \
 	node/session/ddl.c \
@@ -150,8 +153,11 @@ libnode_la_SOURCES = \
 	node/session/store_views.c \
 	node/session/transact.c \
 	node/session/txn.c \
+	node/session/write_checks.c \
+	node/session/write_checks.h \
 	node/share/answer.c \
 	node/share/attached.c \
+	node/share/availability.c \
 	node/share/channel.c \
 	node/share/channel.h \
 	node/share/owner.c \

@@ -157,9 +157,14 @@ int64_t node_wall_us(void);
 void node_random(void *out, size_t len);
 
 /* Transactions. Outside of begin…commit node_write applies at once. Within, writes gather (encoded,
- * in order), reads see them, commit applies them as one atomic group with their timestamps. LIMIT
- * past transaction_size_max (the text names ringlet_batch). Levels are SQLite's savepoint
- * numbers. */
+ * in order), reads see them, commit applies them as one atomic group with their timestamps. Levels
+ * are SQLite's savepoint numbers.
+ *
+ * A write that would make the commit fail is rejected at once: with LIMIT if it exceeds a limit of
+ * the backend or the available memory, with UNAVAILABLE if too few replicas are alive. This aborts
+ * a logged transaction: further writes and node_txn_apply return the same code until node_txn_end.
+ * A first write that comes with what->bytes is taken for an autocommit statement, and is checked
+ * only together with the next one. */
 /* no effect when open */
 BASE_MUST int node_txn_begin(struct node_session *session, struct base_err *err);
 /* Append what->mutations to the transaction, or apply them. `table` is for messages and durability.

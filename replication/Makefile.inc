@@ -84,6 +84,7 @@ libreplication_la_SOURCES = \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \
 	replication/repair/sweep.c \
+	replication/availability.c \
 	replication/replication.c \
 	replication/replication.h \
 	replication/streaming/blocks_format.c \

@@ -136,6 +136,23 @@ void repl_set_native(struct repl *repl, const struct repl_native *native); /* li
 
 void repl_write_start(struct repl *repl, struct repl_write *write);
 
+struct repl_availability {
+    /* Set by the caller: */
+    struct base_slice keyspace;
+    int64_t token;
+    int consistency; /* a write's level, or SERIAL for a transaction */
+    bool check_all_ranges;
+    /* Results: */
+    struct repl_outcome outcome; /* the error with which the write would be rejected, or BASE_OK */
+    bool all_ranges;             /* check_all_ranges was set, and every token range passes too */
+    /* This coordinator-only node has used outdated liveness and is fetching it again. A later call
+     * will be more accurate. */
+    bool liveness_pending;
+};
+/* Checks whether enough replicas are alive for a write to one token. Does not block, and sends
+ * nothing to replicas. An unknown keyspace passes the check. */
+void repl_check_available(struct repl *repl, struct repl_availability *check);
+
 void repl_read_start(struct repl *repl, struct repl_read *read);
 void repl_transaction_start(struct repl *repl, struct repl_transaction *transaction);
 /* the next page; only after done with `more` */

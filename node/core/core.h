@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/message.h"
+#include "base/row/transaction.h"
 #include "base/schema/schema.h"
 #include "catalog/catalog.h"
 #include "cql/core/execution.h"
@@ -294,10 +295,39 @@ struct nodei_table_ref {
 };
 #define NODEI_TABLE_REFS 8
 
+/* Totals of the buffered writes that have passed the checks of node/session/write_checks.h. */
+struct nodei_tally {
+    size_t len;             /* the checked prefix of the transaction's buffer, in bytes */
+    size_t partition_count; /* distinct partitions; only if the schema has a transactional table */
+    int consistency;        /* the level at which availability was checked */
+    bool transactional;     /* a transactional table is written */
+    /* The native protocol's batch, maintained by nodei_backend.check_batch: */
+    bool multi_partition;
+    size_t statement_count;
+    size_t message_size; /* bytes of the request */
+    size_t data_size;    /* upper bound of what batch_size_fail_threshold limits, in bytes */
+};
+
+/* A cached, successful availability check. */
+struct nodei_available_keyspace {
+    uint64_t key;        /* hash of the keyspace name and the consistency level */
+    uint64_t expires_ns; /* monotonic */
+    bool all_partitions; /* false: some token range lacks replicas, so each write is checked */
+};
+
+/* The state of node/session/write_checks.c that savepoints do not restore. */
+struct nodei_write_checks {
+    struct nodei_available_keyspace available[8];
+    uint64_t cluster_size_max; /* from the latest availability check */
+    uint64_t partitions[BASE_TRANSACTION_PARTITIONS_MAX + 1]; /* hashes of those that are written */
+    struct base_err abort_cause;                              /* valid while txn.aborted is set */
+};
+
 struct nodei_mark { /* a savepoint */
     int level;
     size_t len, count;     /* of the transaction's buffer */
     uint64_t overlay_mark; /* valid once the overlay has reached len */
+    struct nodei_tally tally;
 };
 
 struct nodei_txn {
@@ -318,6 +348,8 @@ struct nodei_txn {
     size_t *guards;
     size_t guard_count, guard_cap;
     int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
+    struct nodei_tally tally;
+    bool aborted; /* a write was rejected: the transaction can only be rolled back */
 };
 
 struct node_session {
@@ -342,6 +374,7 @@ struct node_session {
     bool has_locks; /* alone: of node->condition_mutexes those of what it reads and writes now */
     size_t open_reads;
     struct nodei_txn txn;
+    struct nodei_write_checks checks;
     struct nodei_write_call *write_call; /* in a cluster: kept for its memory */
 };
 /* One that holds no reference to the node: the cluster's workers'. */

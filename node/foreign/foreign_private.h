@@ -13,7 +13,10 @@
 #include "node/session/backend.h"
 #include "node/session/pages.h"
 
+struct base_mutation;
+
 enum {
+    NODEI_BATCH_STATEMENTS_MAX = 65535, /* the protocol counts them in 16 bits */
     NODEI_FOREIGN_HOSTS_MAX = 32,
     NODEI_FOREIGN_KEYS_AHEAD =
         64, /* partitions in one SELECT: Cassandra's own advice ends at 100 */
@@ -120,6 +123,29 @@ bool nodei_assignment_is_idempotent(const struct nodei_assignment *a);
  * `ttl`. Returns 0 if `ttl` is 0. */
 int32_t nodei_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s);
 
+/* write_checks.c: the backend's check_available and check_batch. */
+struct nodei_batch_limits {  /* from system_views.settings; sizes in bytes, SIZE_MAX if unknown */
+    size_t data_size_max;    /* batch_size_fail_threshold */
+    size_t message_size_max; /* the lowest limit of a request or a mutation */
+    const char *message_setting; /* the name of that limit */
+    bool is_ringlet;             /* the server measures a batch by its encoded mutations */
+    uint64_t expires_ms;         /* nodei_foreign_ms */
+};
+BASE_MUST int nodei_foreign_check_available(struct node_session *session,
+                                            const struct base_table *table, struct base_slice pkey,
+                                            int consistency, struct nodei_availability *out,
+                                            struct base_err *err);
+BASE_MUST int nodei_foreign_check_batch(struct node_session *session, struct nodei_tally *tally,
+                                        struct base_err *err);
+/* Translates a mutation without sending it, and adds the number of its statements and their bytes
+ * in a BATCH request to the totals. Returns INVALID if CQL cannot express it. (write.c) */
+BASE_MUST int nodei_foreign_measure(struct node_session *session,
+                                    const struct base_mutation *mutation, size_t *statement_count,
+                                    size_t *message_size, struct base_err *err);
+/* Returns the bytes that Apache Cassandra 5.0 counts against batch_size_fail_threshold for the
+ * mutation, or 0 if its table is not in the schema. (data_size.c) */
+size_t nodei_cassandra_data_size(const struct base_schema *schema, const struct base_mutation *m);
+
 /* connections.c */
 struct nodei_wire { /* a connection to one node; one thread's at a time */
     struct nodei_pooled pooled;
@@ -138,6 +164,7 @@ struct nodei_foreign {
     struct driver_cluster cluster;        /* its nodes */
     struct nodei_prepared *prepared[256]; /* by text */
     size_t prepared_count;
+    struct nodei_batch_limits batch_limits; /* cached; under the mutex of `wires` */
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
     /* follow.c: */

@@ -21,9 +21,8 @@
 #include "node/foreign/foreign_private.h"
 #include "node/session/session.h"
 
-#define STATEMENTS_MAX 65535 /* of a batch of the protocol */
-#define AHEAD 16             /* messages under way */
-#define GROUP_BYTES 4096     /* of one partition in a message: Cassandra warns from 5 KiB on */
+#define AHEAD 16         /* messages under way */
+#define GROUP_BYTES 4096 /* of one partition in a message: Cassandra warns from 5 KiB on */
 
 struct writing {
     struct node_session *session;
@@ -46,11 +45,11 @@ struct writing {
 /* The next statement; NULL: no memory, or too many. */
 static struct nodei_statement *begin(struct writing *w)
 {
-    if (w->logged && w->count == STATEMENTS_MAX) {
+    if (w->logged && w->count == NODEI_BATCH_STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
                            "a batch takes %d rows: commit more often, or SELECT "
                            "ringlet_batch('unlogged'), which sends by partition",
-                           STATEMENTS_MAX);
+                           NODEI_BATCH_STATEMENTS_MAX);
         return NULL;
     }
     if (w->count == w->cap) {
@@ -416,7 +415,7 @@ static int send_by_partition(struct writing *w)
             single++;
         upto = single;
         if (single == from)
-            while (upto < w->count && upto - from < STATEMENTS_MAX &&
+            while (upto < w->count && upto - from < NODEI_BATCH_STATEMENTS_MAX &&
                    w->statements[upto].group == w->statements[from].group)
                 upto++;
         rc = single > from ? send_each(w, from, upto) : send_batch(w, from, upto, false);
@@ -460,6 +459,39 @@ static int write_if_absent(struct writing *w, struct base_slice condition)
     return rc;
 }
 
+static void free_writing(struct writing *w)
+{
+    for (size_t i = 0; i < w->cap; i++)
+        nodei_statement_fini(&w->statements[i]);
+    free(w->statements);
+    base_arena_fini(&w->arena);
+    base_schema_release(w->schema);
+}
+
+int nodei_foreign_measure(struct node_session *session, const struct base_mutation *mutation,
+                          size_t *statement_count, size_t *message_size, struct base_err *err)
+{
+    /* In a BATCH request: kind, prepared id with its length, value count; a value's length. */
+    enum { STATEMENT_OVERHEAD = 1 + 2 + 16 + 2, VALUE_OVERHEAD = 4 };
+    struct base_err own = {0};
+    struct base_mutation m = *mutation;
+    struct writing w = {
+        .schema = node_schema(session->node), .now_s = node_now_s(session->node), .err = &own};
+    base_arena_init(&w.arena);
+    int rc = write_mutation(&w, &m);
+    *statement_count += w.count;
+    for (size_t at = 0; at < w.count; at++) {
+        const struct nodei_statement *s = &w.statements[at];
+        *message_size += STATEMENT_OVERHEAD;
+        for (size_t i = 0; i < s->count; i++)
+            *message_size += VALUE_OVERHEAD + s->places[i].len;
+    }
+    free_writing(&w);
+    if (rc != BASE_OK && err)
+        *err = own;
+    return rc;
+}
+
 int nodei_foreign_write(struct node_session *session, const struct base_table *table,
                         const struct base_write *what, bool durable, struct base_buf *current,
                         struct base_err *err)
@@ -491,11 +523,7 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
         rc = write_if_absent(&w, what->condition);
     else if (rc == BASE_OK && w.count)
         rc = what->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
-    for (size_t i = 0; i < w.cap; i++)
-        nodei_statement_fini(&w.statements[i]);
-    free(w.statements);
-    base_arena_fini(&w.arena);
-    base_schema_release(w.schema);
+    free_writing(&w);
     if (rc != BASE_OK && err)
         *err = own;
     return rc;

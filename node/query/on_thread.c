@@ -148,7 +148,10 @@ static void session_read_close(struct cql_ports *ports, struct cql_read *read)
 static enum cql_answer session_write(struct cql_ports *ports, struct cql_write *write)
 {
     struct node_session *session = session_of(ports);
-    write->rc = node_write(session, write->table, &write->what, &write->current, &write->err);
+    struct base_write what = write->what;
+    if (session->txn.open) /* a write that is kept by reference would skip the early checks */
+        what.bytes = NULL;
+    write->rc = node_write(session, write->table, &what, &write->current, &write->err);
     return CQL_DONE;
 }
 

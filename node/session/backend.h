@@ -26,6 +26,7 @@ struct cql_prepared;
 struct node;
 struct node_session;
 struct nodei_pages;
+struct nodei_tally;
 
 /* A read's way to its rows. Its memory stays for the next one, of the same backend: zero at first.
  * */
@@ -35,6 +36,17 @@ struct nodei_stream {
     bool raw;    /* tombstones are kept: more will be merged in. Set before it is opened */
     bool values; /* its rows are taken by the backend's `next`: there is nothing to merge */
 };
+
+/* The result of nodei_backend.check_available. */
+struct nodei_availability {
+    /* On entry: the caller wants to know whether the result applies to every partition of the
+     * keyspace. On return: it was asked for, and it does. */
+    bool all_partitions;
+    /* The largest logged write that the cluster accepts, in bytes; 0 for a standalone store. */
+    uint64_t cluster_size_max;
+};
+/* nodei_backend.availability_ttl_ns where a check needs no network round trip. */
+#define NODEI_LOCAL_AVAILABILITY_TTL_NS UINT64_C(100000000)
 
 /* CLOSED from any of these, and the node has another backend now: the store changed hands, nothing
  * happened; ask that one. */
@@ -51,6 +63,19 @@ struct nodei_backend {
     /* Is the table there, and its keyspace durable? Before a write gathers. NOTFOUND. */
     int (*look_up)(struct node_session *session, const struct base_table *table, bool *durable,
                    struct base_err *err);
+    /* Returns UNAVAILABLE if too few replicas are alive to write the partition `pkey` at the level
+     * `consistency`, which is SERIAL for a transactional write. Writes nothing, and returns BASE_OK
+     * when in doubt. NULL if the backend has no replicas. */
+    int (*check_available)(struct node_session *session, const struct base_table *table,
+                           struct base_slice pkey, int consistency, struct nodei_availability *out,
+                           struct base_err *err);
+    /* How long a session may rely on a successful check_available. */
+    uint64_t availability_ttl_ns;
+    /* Adds the mutations in session->txn.buf after tally->len to the batch totals in *tally.
+     * Returns LIMIT if the buffer no longer fits in one logged batch, and INVALID if a mutation
+     * cannot be sent. NULL if the backend has no limits of its own. */
+    int (*check_batch)(struct node_session *session, struct nodei_tally *tally,
+                       struct base_err *err);
     /* As node_write says, at once. `durable`: what look_up said. */
     int (*write)(struct node_session *session, const struct base_table *table,
                  const struct base_write *what, bool durable, struct base_buf *current,

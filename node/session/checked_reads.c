@@ -34,7 +34,8 @@ struct checked { /* a read, and what it found */
     struct base_uuid table_id;
     struct base_slice command; /* in the arena */
     uint64_t sum;
-    bool has_sum; /* false: the next round takes the sum */
+    bool has_sum;       /* false: the next round takes the sum */
+    uint64_t partition; /* nodei_hash_partition */
 };
 struct read_list {
     struct checked *all;
@@ -348,7 +349,8 @@ static int read_and_remember(struct node_session *session, const struct base_tab
     if (rc == BASE_OK)
         rc = remember(reads, cmd->pkey.len ? &reads->partitions : &reads->scans,
                       (struct checked){table->id, base_buf_view(&command),
-                                       base_checksum(page->data, page->len), true},
+                                       base_checksum(page->data, page->len), true,
+                                       nodei_hash_partition(table->id, cmd->pkey)},
                       err);
     base_buf_fini(&command);
     return rc;
@@ -430,7 +432,9 @@ static int remember_written(struct nodei_checked_reads *reads, const struct base
         rc = encode_command(&cmd, &command, err);
         if (rc == BASE_OK)
             rc = remember(reads, &reads->partitions,
-                          (struct checked){m.table_id, base_buf_view(&command), 0, false}, err);
+                          (struct checked){m.table_id, base_buf_view(&command), 0, false,
+                                           nodei_hash_partition(m.table_id, m.pkey)},
+                          err);
     }
     base_buf_fini(&command);
     return rc;
@@ -454,6 +458,24 @@ static int validate_scans(struct node_session *session, const struct base_write 
     }
     base_schema_release(schema);
     return rc;
+}
+
+size_t nodei_count_partitions_with_reads(const struct node_session *session,
+                                         const uint64_t *written, size_t count)
+{
+    if (!session->checked || session->checked->partitions.count == 0)
+        return 0;
+    const struct read_list *reads = &session->checked->partitions;
+    size_t total = count + reads->count;
+    for (size_t i = 0; i < reads->count && total > BASE_TRANSACTION_PARTITIONS_MAX; i++) {
+        bool is_duplicate = false;
+        for (size_t j = 0; j < count && !is_duplicate; j++)
+            is_duplicate = written[j] == reads->all[i].partition;
+        for (size_t j = 0; j < i && !is_duplicate; j++)
+            is_duplicate = reads->all[j].partition == reads->all[i].partition;
+        total -= is_duplicate;
+    }
+    return total;
 }
 
 int nodei_write_checked(struct node_session *session, const struct base_write *write,

@@ -22,6 +22,7 @@
 #include "node/session/backend.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
+#include "node/session/write_checks.h"
 #include "replication/read/page.h"
 #include "replication/replication.h"
 
@@ -555,6 +556,8 @@ const struct nodei_backend nodei_backend_cluster = {
     .judges_remotely = true,
     .wait = nodei_cluster_wait,
     .look_up = look_up,
+    .check_available = nodei_check_available_in_cluster,
+    .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
     .write = write_now,
     .transact = nodei_transact_in_cluster,
     .read = open_read,

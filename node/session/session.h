@@ -96,6 +96,13 @@ BASE_MUST int nodei_checked_read(struct node_session *session, const struct base
                                  const struct base_read *cmd, struct base_buf *page,
                                  struct base_source **out, struct base_err *err);
 bool nodei_has_checked_reads(const struct node_session *session);
+/* Returns a hash that identifies a partition among those of one transaction. */
+uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey);
+/* Returns `count` plus the number of partitions that the transaction has read and whose hashes are
+ * not among the `count` entries of `written`. The result may be too high if it does not exceed
+ * BASE_TRANSACTION_PARTITIONS_MAX. Returns 0 if no partition has been read. */
+size_t nodei_count_partitions_with_reads(const struct node_session *session,
+                                         const uint64_t *written, size_t count);
 /* Written if all that was read still holds; else CONFLICT. */
 BASE_MUST int nodei_write_checked(struct node_session *session, const struct base_write *write,
                                   struct base_err *err);

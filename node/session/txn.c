@@ -12,7 +12,9 @@
  *  3. marks ascend by level and by len.
  *  4. A failed apply leaves everything as it was: COMMIT can be tried again.
  *  5. A first write whose bytes are counted is kept by reference (`first`), and copied only when
- *     something else than COMMIT comes: most transactions are one write. */
+ *     something else than COMMIT comes: most transactions are one write.
+ *  6. Every other write passes the checks of write_checks.h before it counts as buffered. Only
+ *     node_txn_end clears `aborted`. */
 #include "base/consistency.h"
 #include "base/row/mutation.h"
 #include "base/schema/schema.h"
@@ -21,6 +23,7 @@
 #include "node/core/core.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
+#include "node/session/write_checks.h"
 
 #include <unistd.h>
 
@@ -77,6 +80,7 @@ static void empty(struct nodei_txn *txn)
     drop_first(txn);
     txn->count = 0;
     txn->guard_count = 0;
+    txn->tally = (struct nodei_tally){0};
     txn->durable = false;
     txn->consistency = BASE_CL_ANY;
     if (txn->buf.cap > NODEI_KEEP_BYTES)
@@ -136,13 +140,20 @@ static int apply(struct node_session *session, struct base_err *err)
     return rc;
 }
 
-static int too_large(struct node_session *session, struct base_err *err)
+/* Copies a write into the buffer, unless COMMIT at `consistency` would then be known to fail. */
+static int buffer_write(struct node_session *session, const struct base_table *table,
+                        struct base_slice mutations, int consistency, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_LIMIT,
-                        "the transaction is larger than transaction_size_max (%llu KiB): commit "
-                        "more often, or SELECT "
-                        "ringlet_batch('unlogged'), which streams writes without atomicity",
-                        (unsigned long long)(session->node->settings.transaction_size_max >> 10));
+    struct nodei_txn *txn = &session->txn;
+    int rc = take_first(txn);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&txn->buf, mutations);
+    if (rc != BASE_OK)
+        return nodei_describe_full_buffer(session, rc, err);
+    rc = nodei_check_buffered_writes(session, table, consistency, err);
+    if (rc != BASE_OK)
+        txn->buf.len -= mutations.len;
+    return rc;
 }
 
 static int append(struct node_session *session, const struct base_table *table,
@@ -150,7 +161,8 @@ static int append(struct node_session *session, const struct base_table *table,
 {
     struct nodei_txn *txn = &session->txn;
     const bool counts = base_table_has_counters(table);
-    int rc = BASE_OK;
+    const int consistency =
+        txn->count ? more_demanding(txn->consistency, what->consistency) : what->consistency;
     if (txn->count && txn->counts != counts) /* Cassandra's rule for batches */
         return base_err_set(err, BASE_E_INVALID,
                             "a transaction changes tables of counters or others, not both: commit "
@@ -160,16 +172,11 @@ static int append(struct node_session *session, const struct base_table *table,
         txn->first = base_shared_acquire(what->bytes);
         txn->first_mutations = what->mutations;
     } else {
-        rc = take_first(txn);
-        if (rc == BASE_OK)
-            rc = base_buf_put_slice(&txn->buf, what->mutations);
+        int rc = buffer_write(session, table, what->mutations, consistency, err);
+        if (rc != BASE_OK)
+            return rc;
     }
-    if (rc == BASE_E_LIMIT)
-        return too_large(session, err);
-    if (rc != BASE_OK)
-        return base_err_set(err, rc, "gather the transaction: %s", base_err_words(rc));
-    txn->consistency =
-        txn->count ? more_demanding(txn->consistency, what->consistency) : what->consistency;
+    txn->consistency = consistency;
     txn->counts = counts;
     txn->count += what->mutation_count;
     txn->durable = txn->durable || durable;
@@ -191,7 +198,7 @@ static int write_plain(struct node_session *session, const struct base_table *ta
             break;
     }
     if (rc != BASE_OK)
-        return rc;
+        return nodei_reject_write(session, rc, err);
     bool whole = !txn->open;
     if (!whole && session->unlogged) {
         size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
@@ -201,8 +208,10 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     }
     if (rc != BASE_OK)
         return rc;
-    return whole ? send(session, table, what, durable, err)
-                 : append(session, table, what, durable, err);
+    if (whole)
+        return send(session, table, what, durable, err);
+    rc = append(session, table, what, durable, err);
+    return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
 int node_write(struct node_session *session, const struct base_table *table,
@@ -210,6 +219,8 @@ int node_write(struct node_session *session, const struct base_table *table,
 {
     BASE_ASSERT(what->mutation_count > 0 && what->mutations.len > 0);
     int rc = nodei_check_usable(session->node, err);
+    if (rc == BASE_OK)
+        rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK && table->view)
         rc = base_err_set(err, BASE_E_INVALID,
                           "%.*s.%.*s is a materialized view: write to the table that it shows",
@@ -239,6 +250,8 @@ int nodei_transact(struct node_session *session, struct base_transaction *what, 
                             "BEGIN TRANSACTION is one of its own, and this one of SQL has written "
                             "already: commit first");
     int rc = nodei_refuse_unchecked(session, NULL, "BEGIN TRANSACTION of CQL", err);
+    if (rc == BASE_OK)
+        rc = nodei_check_not_aborted(session, err);
     return rc == BASE_OK ? nodei_transact_now(session, what, local_serial, err) : rc;
 }
 
@@ -303,7 +316,8 @@ int node_txn_savepoint(struct node_session *session, int level, struct base_err 
         txn->marks = marks;
         txn->mark_cap = cap;
     }
-    struct nodei_mark mark = {.level = level, .len = txn->buf.len, .count = txn->count};
+    struct nodei_mark mark = {
+        .level = level, .len = txn->buf.len, .count = txn->count, .tally = txn->tally};
     if (txn->overlay && txn->overlay_upto == mark.len)
         mark.overlay_mark = lsm_overlay_mark(txn->overlay);
     txn->marks[txn->mark_count++] = mark;
@@ -335,12 +349,15 @@ void node_txn_rollback_to(struct node_session *session, int level)
     txn->count = mark->count;
     while (txn->guard_count && txn->guards[txn->guard_count - 1] >= mark->len)
         txn->guard_count--;
+    txn->tally = mark->tally;
 }
 
 int node_txn_apply(struct node_session *session, struct base_err *err)
 {
     int rc = nodei_check_usable(session->node, err);
     bool worth = session->txn.count > 0;
+    if (rc == BASE_OK)
+        rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK)
         rc = apply(session, err);
     if (rc == BASE_OK && worth)
@@ -353,7 +370,7 @@ void node_txn_end(struct node_session *session)
     struct nodei_txn *txn = &session->txn;
     txn->mark_count = 0;
     empty(txn);
-    txn->open = false;
+    txn->open = txn->aborted = false;
     node_txn_forget_reads(session);
 }
 

@@ -270,6 +270,8 @@ static int answer_one(struct nodei_answerer *a, struct base_slice question, stru
         return answer_admin(a, &in, out, err);
     case NODEI_ASK_TRANSACTION:
         return nodei_answer_transaction(a, &in, out, err);
+    case NODEI_ASK_AVAILABLE:
+        return nodei_answer_available(a, &in, out, err);
     case NODEI_ASK_TIMESTAMP:
         nodei_timestamps_renew(a->node);
         return BASE_OK;

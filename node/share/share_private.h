@@ -26,6 +26,9 @@ enum nodei_question {
     NODEI_ASK_ADMIN,       /* command, arguments, each as varint length, bytes, 0 → JSON */
     NODEI_ASK_TIMESTAMP,   /* → nothing; the limit covers what was given out */
     NODEI_ASK_TRANSACTION, /* transact.c */
+    /* consistency u8, all_partitions u8, table id, partition key → all_partitions u8,
+     * cluster_size_max varint (struct nodei_availability) */
+    NODEI_ASK_AVAILABLE,
 };
 enum { NODEI_WRITE_LOGGED = 1, NODEI_WRITE_DURABLE = 2 };
 
@@ -89,6 +92,14 @@ BASE_MUST int nodei_answer_transaction(struct nodei_answerer *a, struct base_rea
                                        struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_transact_there(struct node_session *session, struct base_transaction *what,
                                    bool local_serial, struct base_err *err);
+
+/* The owner's and the attached process's side of nodei_backend.check_available. (availability.c) */
+BASE_MUST int nodei_answer_available(struct nodei_answerer *a, struct base_reader *in,
+                                     struct base_buf *out, struct base_err *err);
+BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
+                                             const struct base_table *table, struct base_slice pkey,
+                                             int consistency, struct nodei_availability *out,
+                                             struct base_err *err);
 
 /* nodei_share_fork's part for the owner. (owner.c) */
 void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase);

@@ -402,6 +402,19 @@ static void guest_touch(struct repl *repl)
     go_on(repl);
 }
 
+int repli_guest_refresh_liveness(struct repl *repl, bool *pending, struct base_err *err)
+{
+    const struct repli_guest *g = repl->guest;
+    guest_touch(repl);
+    /* A busy guest refreshes after LIVENESS_NS, so only an idle or isolated one gets this far. */
+    *pending = repli_now(repl) - g->liveness_ns >= 2 * LIVENESS_NS;
+    if (!*pending || g->attempts < contact_count(repl))
+        return BASE_OK;
+    *pending = false;
+    return base_err_set(err, BASE_E_UNAVAILABLE,
+                        "no node of the cluster responds: check that the nodes are running");
+}
+
 static void guest_look(struct repl *repl)
 {
     if (!repli_is_guest(repl) || !repl->guest->ready)

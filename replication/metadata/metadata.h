@@ -46,6 +46,9 @@ void repli_join_shut_out(struct repl *repl);
 
 void repli_guest_behind(struct repl *repl, uint64_t epoch);
 /* STARTING until ring, schema and liveness are there. */
+/* Fetches the members' liveness again if it is due, and sets *pending while the last report is
+ * outdated. Returns UNAVAILABLE if it is outdated and every contact has failed to respond. */
+BASE_MUST int repli_guest_refresh_liveness(struct repl *repl, bool *pending, struct base_err *err);
 enum repl_stage repli_guest_stage(const struct repl *repl);
 const char *repli_guest_stage_text(const struct repl *repl);
 bool repli_guest_is_alive(const struct repl *repl, struct base_uuid host_id);

@@ -346,15 +346,20 @@ START_TEST(transactions_have_a_limit)
     struct node_session *session;
     OK(node_session_new(fixture.node, &session, &fixture.err));
     OK(node_txn_begin(session, &fixture.err));
+    OK(node_txn_savepoint(session, 0, &fixture.err));
     int rc = 0, n = 0;
     while (n < 100000 && (rc = fixture_write(session, "s1", n, n)) == 0)
         n++;
     ck_assert_int_eq(rc, BASE_E_LIMIT);
     SAYS("ringlet_batch('unlogged')");
     ck_assert_int_gt(n, 100);
-    OK(node_txn_apply(session, &fixture.err)); /* what fitted is intact */
+    ck_assert_int_eq(node_txn_apply(session, &fixture.err), BASE_E_LIMIT);
+    node_txn_rollback_to(session, 0);
+    ck_assert_int_eq(fixture_write(session, "s1", 0, 0), BASE_E_LIMIT);
+    SAYS("the transaction is aborted");
+    ck_assert_int_eq(node_txn_apply(session, &fixture.err), BASE_E_LIMIT);
     node_txn_end(session);
-    ck_assert_int_eq(fixture_count(session), n);
+    ck_assert_int_eq(fixture_count(session), 0);
     OK(node_session_set_batch(session, true, &fixture.err));
     OK(node_txn_begin(session, &fixture.err));
     for (int i = 0; i < 3 * n; i++)
@@ -362,7 +367,7 @@ START_TEST(transactions_have_a_limit)
     ck_assert_int_eq(fixture_get(session, "s2", 3 * n - 1), 3 * n - 1);
     OK(node_txn_apply(session, &fixture.err));
     node_txn_end(session);
-    ck_assert_int_eq(fixture_count(fixture.session), 4 * n);
+    ck_assert_int_eq(fixture_count(fixture.session), 3 * n);
     node_session_free(session);
 }
 END_TEST

@@ -1,0 +1,281 @@
+/* Early checks of buffered writes against a native protocol server (node/session/write_checks.h):
+ * a read that probes availability, and the server's limits for one logged batch. */
+#include "base/consistency.h"
+#include "base/row/mutation.h"
+#include "node/client.h"
+#include "node/foreign/foreign_private.h"
+#include "node/session/session.h"
+
+#define LIMITS_TTL_MS 5000u
+/* Smaller batches are not worth a query for the limits: Cassandra counts them in whole KiB. */
+#define SMALL_BATCH_SIZE 1024u
+#define BATCH_REMEDY                                                                               \
+    "commit more often, or SELECT ringlet_batch('unlogged'), which sends each partition "          \
+    "separately and without atomicity"
+
+/* Executes an idempotent read. Returns CLOSED if the connection broke. */
+static int run_read(struct node_session *session, const struct nodei_statement *s, int consistency,
+                    struct base_arena *arena, struct driver_reply *reply, struct base_err *err)
+{
+    struct nodei_foreign *f = session->node->foreign;
+    const struct nodei_ask_options options = {.consistency = consistency, .session = session};
+    struct nodei_wire *wire;
+    int rc = s->rc;
+    if (rc == BASE_OK)
+        rc = nodei_foreign_send(f, s, &options, &wire, err);
+    return rc == BASE_OK ? nodei_foreign_receive(f, wire, s, &options, arena, reply, err) : rc;
+}
+
+/* Availability. */
+
+static int probe_partition(struct node_session *session, const struct base_table *table,
+                           struct base_slice pkey, int consistency, struct base_err *err)
+{
+    struct nodei_statement s;
+    struct base_arena arena;
+    struct driver_reply reply;
+    nodei_statement_init(&s);
+    base_arena_init(&arena);
+    nodei_put_text(&s, "SELECT ");
+    nodei_put_name(&s, table->columns[0].name);
+    nodei_put_text(&s, " FROM ");
+    nodei_put_table(&s, table);
+    int rc = nodei_put_partition(&s, table, pkey, err);
+    nodei_put_text(&s, " LIMIT 1");
+    if (rc == BASE_OK)
+        rc = run_read(session, &s, consistency, &arena, &reply, err);
+    if (rc == BASE_E_CLOSED) /* the second attempt finds another node, or that there is none */
+        rc = run_read(session, &s, consistency, &arena, &reply, err);
+    base_arena_fini(&arena);
+    nodei_statement_fini(&s);
+    return rc;
+}
+
+int nodei_foreign_check_available(struct node_session *session, const struct base_table *table,
+                                  struct base_slice pkey, int consistency,
+                                  struct nodei_availability *out, struct base_err *err)
+{
+    /* One probe stands for the whole keyspace, because a probe for each row would be too slow. */
+    out->cluster_size_max = session->node->settings.transaction_size_max;
+    if (consistency == BASE_CL_ANY)
+        return BASE_OK;
+    struct base_err cause = {0};
+    int rc = probe_partition(session, table, pkey, consistency, &cause);
+    /* Other errors, such as a missing SELECT permission, do not predict that the write fails. */
+    if (rc == BASE_E_UNAVAILABLE || rc == BASE_E_INTERRUPTED)
+        return base_err_set(err, rc, "%s", cause.text);
+    return BASE_OK;
+}
+
+/* The server's limits. */
+
+/* Parses "50KiB", or a plain number of `unit` bytes. Returns SIZE_MAX if `text` is neither. */
+static size_t parse_size(struct base_slice text, size_t unit)
+{
+    static const char *const suffixes[] = {"B", "KiB", "MiB", "GiB"};
+    size_t number = 0, digits = 0, size;
+    for (; digits < text.len && text.data[digits] >= '0' && text.data[digits] <= '9'; digits++)
+        if (__builtin_mul_overflow(number, 10u, &number) ||
+            __builtin_add_overflow(number, (size_t)(text.data[digits] - '0'), &number))
+            return SIZE_MAX;
+    if (digits == 0 || number == 0)
+        return SIZE_MAX;
+    const struct base_slice suffix = base_slice(text.data + digits, text.len - digits);
+    if (suffix.len)
+        unit = 0;
+    for (size_t i = 0; i < BASE_COUNT(suffixes); i++)
+        if (base_slice_equal(suffix, base_slice_str(suffixes[i])))
+            unit = (size_t)1 << (10 * i);
+    return unit == 0 || __builtin_mul_overflow(number, unit, &size) ? SIZE_MAX : size;
+}
+
+/* The settings that limit a batch. Cassandra 4.0 has only the names that end in a unit. */
+static const struct setting {
+    const char *name;
+    size_t unit;
+    enum { DATA_LIMIT, MESSAGE_LIMIT, RINGLET_LIMIT } kind;
+} settings[] = {
+    {"batch_size_fail_threshold", 1, DATA_LIMIT},
+    {"batch_size_fail_threshold_in_kb", 1u << 10, DATA_LIMIT},
+    {"max_mutation_size", 1, MESSAGE_LIMIT},
+    {"max_mutation_size_in_kb", 1u << 10, MESSAGE_LIMIT},
+    {"native_transport_max_frame_size", 1, MESSAGE_LIMIT},
+    {"native_transport_max_frame_size_in_mb", 1u << 20, MESSAGE_LIMIT},
+    {"native_transport_max_message_size", 1, MESSAGE_LIMIT},
+    {"transaction_size_max", 1, RINGLET_LIMIT},
+};
+
+static void apply_setting(struct nodei_batch_limits *limits, struct base_slice name,
+                          struct base_slice value)
+{
+    for (const struct setting *s = settings; s < settings + BASE_COUNT(settings); s++) {
+        if (!base_slice_equal(name, base_slice_str(s->name)))
+            continue;
+        const size_t size = parse_size(value, s->unit);
+        limits->is_ringlet |= s->kind == RINGLET_LIMIT;
+        if (s->kind == DATA_LIMIT && size < limits->data_size_max)
+            limits->data_size_max = size;
+        if (s->kind != DATA_LIMIT && size < limits->message_size_max) {
+            limits->message_size_max = size;
+            limits->message_setting = s->name;
+        }
+    }
+}
+
+/* Reads system_views.settings. A limit that cannot be read is SIZE_MAX, and is left to COMMIT. */
+static struct nodei_batch_limits fetch_limits(struct node_session *session)
+{
+    struct nodei_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
+    struct nodei_statement s;
+    struct base_arena arena;
+    struct driver_reply reply;
+    struct base_err ignored = {0};
+    struct cql_value cells[2];
+    nodei_statement_init(&s);
+    base_arena_init(&arena);
+    nodei_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
+    for (size_t i = 0; i < BASE_COUNT(settings); i++) {
+        nodei_put_text(&s, i ? ", " : "");
+        nodei_put_value(&s, base_slice_str(settings[i].name), false);
+    }
+    nodei_put_text(&s, ")");
+    if (run_read(session, &s, BASE_CL_ONE, &arena, &reply, &ignored) == BASE_OK &&
+        reply.result.column_count == BASE_COUNT(cells)) {
+        struct base_reader rows = base_reader(reply.result.rows);
+        while (cql_next_row(&rows, cells, BASE_COUNT(cells)))
+            if (cells[0].state == CQL_VALUE_SET && cells[1].state == CQL_VALUE_SET)
+                apply_setting(&limits, cells[0].bytes, cells[1].bytes);
+    }
+    base_arena_fini(&arena);
+    nodei_statement_fini(&s);
+    return limits;
+}
+
+static struct nodei_batch_limits get_limits(struct node_session *session)
+{
+    struct nodei_foreign *f = session->node->foreign;
+    pthread_mutex_lock(&f->wires.mutex);
+    struct nodei_batch_limits limits = f->batch_limits;
+    pthread_mutex_unlock(&f->wires.mutex);
+    if (nodei_foreign_ms(f) < limits.expires_ms)
+        return limits;
+    limits = fetch_limits(session);
+    limits.expires_ms = nodei_foreign_ms(f) + LIMITS_TTL_MS;
+    pthread_mutex_lock(&f->wires.mutex);
+    f->batch_limits = limits;
+    pthread_mutex_unlock(&f->wires.mutex);
+    return limits;
+}
+
+/* The batch. */
+
+/* batch_size_fail_threshold does not apply to one partition. Cassandra counts the same key in
+ * several tables of a keyspace as one. A Ringlet server does not, which is left to COMMIT. */
+static bool is_same_partition(const struct base_schema *schema, const struct base_mutation *a,
+                              const struct base_mutation *b)
+{
+    const struct base_table *x = base_schema_table_by_id(schema, a->table_id);
+    const struct base_table *y = base_schema_table_by_id(schema, b->table_id);
+    return base_slice_equal(a->pkey, b->pkey) && x && y &&
+           base_slice_equal(x->keyspace, y->keyspace);
+}
+
+/* Adds the new mutations to the totals that can be kept incrementally. Until the kind of server is
+ * known, data_size takes the larger of the two ways to measure a mutation. */
+static int add_mutations(struct node_session *session, const struct base_schema *schema,
+                         struct nodei_tally *tally, struct base_err *err)
+{
+    const struct base_buf *buf = &session->txn.buf;
+    struct base_reader start = base_reader(base_buf_view(buf));
+    struct base_reader in = base_reader(base_slice(buf->data + tally->len, buf->len - tally->len));
+    struct base_mutation first, m;
+    int rc = base_mutation_decode(&start, &first) ? BASE_OK : BASE_E_CORRUPT;
+    for (const uint8_t *from = in.p; rc == BASE_OK && base_reader_left(&in); from = in.p) {
+        if (!base_mutation_decode(&in, &m))
+            return base_err_set(err, BASE_E_CORRUPT, "write: a mutation is corrupt");
+        const size_t encoded_size = (size_t)(in.p - from);
+        const size_t data_size = nodei_cassandra_data_size(schema, &m);
+        tally->data_size += data_size > encoded_size ? data_size : encoded_size;
+        tally->multi_partition |= !is_same_partition(schema, &first, &m);
+        rc = nodei_foreign_measure(session, &m, &tally->statement_count, &tally->message_size, err);
+    }
+    return rc;
+}
+
+/* Replaces the upper bound in tally->data_size by the size after the writes to each partition have
+ * been merged, as the server merges them. */
+static int measure_merged(const struct node_session *session, const struct base_schema *schema,
+                          bool is_ringlet, struct nodei_tally *tally)
+{
+    struct base_write batch = {.mutations = base_buf_view(&session->txn.buf)};
+    struct base_mutation *all, m;
+    struct base_arena arena, scratch;
+    struct base_buf merged;
+    for (struct base_reader in = base_reader(batch.mutations);
+         base_reader_left(&in) && base_mutation_decode(&in, &m);)
+        batch.mutation_count++;
+    base_arena_init(&arena);
+    base_arena_init(&scratch);
+    base_buf_init(&merged, SIZE_MAX / 2);
+    tally->data_size = 0;
+    int rc = nodei_sort_mutations(&batch, &arena, &all);
+    for (size_t i = 0; rc == BASE_OK && i < batch.mutation_count;) {
+        base_buf_reset(&merged);
+        base_arena_reset(&scratch);
+        rc = nodei_merge_partition(all, batch.mutation_count, &i, &merged, &scratch);
+        struct base_reader in = base_reader(base_buf_view(&merged));
+        if (rc == BASE_OK && base_mutation_decode(&in, &m))
+            tally->data_size += is_ringlet ? merged.len : nodei_cassandra_data_size(schema, &m);
+    }
+    base_buf_fini(&merged);
+    base_arena_fini(&scratch);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+static int check_data_size(const struct node_session *session, const struct base_schema *schema,
+                           const struct nodei_batch_limits *limits, struct nodei_tally *tally,
+                           struct base_err *err)
+{
+    if (!tally->multi_partition || tally->data_size <= limits->data_size_max)
+        return BASE_OK;
+    int rc = measure_merged(session, schema, limits->is_ringlet, tally);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "measure the transaction: %s", base_err_words(rc));
+    if (tally->data_size <= limits->data_size_max)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_LIMIT,
+                        "the transaction is larger than the server's batch_size_fail_threshold "
+                        "(%zu KiB): " BATCH_REMEDY,
+                        limits->data_size_max >> 10);
+}
+
+static int check_limits(struct node_session *session, const struct base_schema *schema,
+                        struct nodei_tally *tally, struct base_err *err)
+{
+    if (tally->statement_count > NODEI_BATCH_STATEMENTS_MAX)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "the transaction needs more than the %d statements that a batch can "
+                            "hold: " BATCH_REMEDY,
+                            NODEI_BATCH_STATEMENTS_MAX);
+    if (tally->data_size <= SMALL_BATCH_SIZE && tally->message_size <= SMALL_BATCH_SIZE)
+        return BASE_OK;
+    const struct nodei_batch_limits limits = get_limits(session);
+    if (tally->message_size > limits.message_size_max)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "the transaction is larger than the server's %s (%zu KiB): %s",
+                            limits.message_setting, limits.message_size_max >> 10,
+                            tally->len ? BATCH_REMEDY : "write smaller values");
+    return check_data_size(session, schema, &limits, tally, err);
+}
+
+int nodei_foreign_check_batch(struct node_session *session, struct nodei_tally *tally,
+                              struct base_err *err)
+{
+    struct base_schema *schema = node_schema(session->node);
+    int rc = add_mutations(session, schema, tally, err);
+    if (rc == BASE_OK)
+        rc = check_limits(session, schema, tally, err);
+    base_schema_release(schema);
+    return rc;
+}

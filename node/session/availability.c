@@ -1,0 +1,47 @@
+/* Asks the event loop whether enough replicas are alive for a write, without sending the write. */
+#include <unistd.h>
+
+#include "base/type/key.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/session/backend.h"
+#include "node/session/session.h"
+#include "node/session/write_checks.h"
+#include "replication/replication.h"
+
+/* A coordinator-only node that has been idle must first fetch the members' liveness. The session
+ * polls for it with exponential backoff, for about a second in total. */
+#define POLL_US_MIN 125u
+#define POLL_US_MAX 512000u
+
+static void check_on_loop(void *ctx, struct repl *repl)
+{
+    repl_check_available(repl, ctx);
+}
+
+int nodei_check_available_in_cluster(struct node_session *session, const struct base_table *table,
+                                     struct base_slice pkey, int consistency,
+                                     struct nodei_availability *out, struct base_err *err)
+{
+    struct repl_availability check = {.keyspace = table->keyspace,
+                                      .token = base_token_get(pkey.data),
+                                      .consistency = consistency,
+                                      .check_all_ranges = out->all_partitions};
+    int rc = nodei_cluster_wait(session->node, session, err);
+    for (unsigned poll_us = POLL_US_MIN; rc == BASE_OK; poll_us *= 2) {
+        rc = nodei_on_loop(session->node, check_on_loop, &check, err);
+        if (rc != BASE_OK || !check.liveness_pending || poll_us > POLL_US_MAX)
+            break;
+        if (nodei_interrupted(session))
+            return base_err_set(err, BASE_E_INTERRUPTED,
+                                "interrupted while waiting for the cluster; nothing was written");
+        usleep(poll_us);
+    }
+    if (rc != BASE_OK)
+        return rc;
+    if (check.outcome.rc != BASE_OK)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "%s", check.outcome.err.text);
+    out->all_partitions = check.all_ranges;
+    out->cluster_size_max = session->node->settings.transaction_size_max;
+    return BASE_OK;
+}

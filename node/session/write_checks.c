@@ -1,0 +1,234 @@
+/* Early checks of buffered writes: replica availability and the limits of one COMMIT.
+ *
+ * Invariants:
+ *  1. txn.tally describes the first tally.len bytes of txn.buf. A savepoint saves and restores it.
+ *  2. The first tally.partition_count entries of checks.partitions are distinct. A hash collision
+ *     can only make the count too low, and COMMIT then reports the limit.
+ *  3. Only successful availability checks are cached, so a write is never rejected on the basis of
+ *     a cached result. */
+#include "node/session/write_checks.h"
+
+#include "base/checksum.h"
+#include "base/consistency.h"
+#include "base/row/mutation.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/session/backend.h"
+#include "node/session/session.h"
+
+#define SIZE_REMEDY                                                                                \
+    "commit more often, or SELECT ringlet_batch('unlogged'), which streams writes without "        \
+    "atomicity"
+
+/* Aborted transactions. */
+
+int nodei_reject_write(struct node_session *session, int rc, struct base_err *err)
+{
+    const bool aborts = rc == BASE_E_LIMIT || rc == BASE_E_NOMEM || rc == BASE_E_UNAVAILABLE;
+    if (aborts && session->txn.open && !session->unlogged) {
+        (void)base_err_set(&session->checks.abort_cause, rc, "%s",
+                           err && err->text[0] ? err->text : base_err_words(rc));
+        session->txn.aborted = true;
+    }
+    return rc;
+}
+
+int nodei_check_not_aborted(const struct node_session *session, struct base_err *err)
+{
+    if (BASE_LIKELY(!session->txn.aborted))
+        return BASE_OK;
+    const struct base_err *cause = &session->checks.abort_cause;
+    return base_err_set(err, cause->code,
+                        "the transaction is aborted and will store nothing; ROLLBACK and run it "
+                        "again. An earlier write failed: %s",
+                        cause->text);
+}
+
+/* Size. */
+
+static int exceed_cluster_size(uint64_t size_max, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_LIMIT,
+                        "the transaction is larger than the limit for a cluster (%llu KiB): %s",
+                        (unsigned long long)(size_max >> 10), SIZE_REMEDY);
+}
+
+int nodei_describe_full_buffer(const struct node_session *session, int rc, struct base_err *err)
+{
+    const struct node *node = session->node;
+    if (rc == BASE_E_NOMEM)
+        return base_err_set(err, BASE_E_LIMIT, "the transaction does not fit in memory: %s",
+                            session->unlogged ? "commit more often" : SIZE_REMEDY);
+    if (node->guest || node->foreign) /* ringlet_connect has no option for the limit */
+        return exceed_cluster_size(session->txn.buf.len_max, err);
+    return base_err_set(err, BASE_E_LIMIT,
+                        "the transaction is larger than transaction_size_max (%zu KiB): %s",
+                        session->txn.buf.len_max >> 10, SIZE_REMEDY);
+}
+
+/* Partitions. */
+
+uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
+{
+    return base_checksum_seeded(pkey.data, pkey.len, base_checksum(table_id.b, sizeof table_id.b));
+}
+
+/* Counts the mutation's partition if it is new. The count stops at one above the limit. */
+static void count_partition(struct nodei_write_checks *checks, struct nodei_tally *tally,
+                            const struct base_mutation *m)
+{
+    if (tally->partition_count == BASE_COUNT(checks->partitions))
+        return;
+    const uint64_t hash = nodei_hash_partition(m->table_id, m->pkey);
+    for (size_t i = tally->partition_count; i-- > 0;)
+        if (checks->partitions[i] == hash)
+            return;
+    checks->partitions[tally->partition_count++] = hash;
+}
+
+/* A serializable transaction has a limit on every backend, and the partitions that it has read
+ * count too. A cluster also runs a logged write to a transactional table as such a transaction. */
+static int check_partition_count(const struct node_session *session,
+                                 const struct nodei_tally *tally, struct base_err *err)
+{
+    const struct nodei_write_checks *checks = &session->checks;
+    size_t count =
+        nodei_count_partitions_with_reads(session, checks->partitions, tally->partition_count);
+    const bool has_read = count > 0;
+    if (!has_read && tally->transactional && checks->cluster_size_max && !session->unlogged)
+        count = tally->partition_count;
+    if (count <= BASE_TRANSACTION_PARTITIONS_MAX)
+        return BASE_OK;
+    return base_err_set(
+        err, BASE_E_LIMIT,
+        "a transaction that uses a transactional table is limited to %d partitions: commit more "
+        "often%s",
+        BASE_TRANSACTION_PARTITIONS_MAX,
+        has_read ? ""
+                 : ", or SELECT ringlet_batch('unlogged'), which streams writes without atomicity");
+}
+
+/* Availability. */
+
+/* Returns the entry for the keyspace and level. If there is none, reuses the one that expires
+ * first. */
+static struct nodei_available_keyspace *find_cached(struct nodei_write_checks *checks, uint64_t key)
+{
+    struct nodei_available_keyspace *oldest = checks->available;
+    for (size_t i = 0; i < BASE_COUNT(checks->available); i++) {
+        struct nodei_available_keyspace *entry = &checks->available[i];
+        if (entry->key == key)
+            return entry;
+        if (entry->expires_ns < oldest->expires_ns)
+            oldest = entry;
+    }
+    *oldest = (struct nodei_available_keyspace){.key = key};
+    return oldest;
+}
+
+static int check_available(struct node_session *session, const struct nodei_backend *backend,
+                           const struct base_table *table, struct base_slice pkey, int consistency,
+                           struct base_err *err)
+{
+    struct base_clock *clock = session->node->clock;
+    struct nodei_available_keyspace *cached = find_cached(
+        &session->checks,
+        base_checksum_seeded(table->keyspace.data, table->keyspace.len, (uint64_t)consistency));
+    const bool is_current = base_clock_mono(clock).ns < cached->expires_ns;
+    if (is_current && cached->all_partitions)
+        return BASE_OK;
+    struct nodei_availability found = {.all_partitions = !is_current};
+    int rc = backend->check_available(session, table, pkey, consistency, &found, err);
+    if (rc != BASE_OK)
+        return rc;
+    session->checks.cluster_size_max = found.cluster_size_max;
+    if (!is_current) {
+        cached->all_partitions = found.all_partitions;
+        cached->expires_ns = base_clock_mono(clock).ns + backend->availability_ttl_ns;
+    }
+    return BASE_OK;
+}
+
+/* Walking the buffer. */
+
+struct walk {
+    struct node_session *session;
+    struct base_reader in;
+    struct base_mutation mutation;
+    const struct base_table *table; /* of `mutation` */
+    struct base_schema *schema;     /* acquired when a mutation belongs to another table */
+};
+
+static void seek(struct walk *walk, size_t offset)
+{
+    const struct base_buf *buf = &walk->session->txn.buf;
+    walk->in = base_reader(base_slice(buf->data + offset, buf->len - offset));
+}
+
+/* Decodes the next mutation and finds its table. Skips those of dropped tables, which are left to
+ * COMMIT. Returns false at the end of the buffer. */
+static bool next_mutation(struct walk *walk)
+{
+    while (base_reader_left(&walk->in) && base_mutation_decode(&walk->in, &walk->mutation)) {
+        if (walk->table && base_uuid_equal(walk->table->id, walk->mutation.table_id))
+            return true;
+        if (!walk->schema)
+            walk->schema = node_schema(walk->session->node);
+        walk->table = base_schema_table_by_id(walk->schema, walk->mutation.table_id);
+        if (walk->table)
+            return true;
+    }
+    return false;
+}
+
+/* COMMIT uses one level for all mutations, so the earlier ones are checked again if it changes. */
+static int check_replicas(struct walk *walk, const struct nodei_backend *backend,
+                          struct nodei_tally *tally, int consistency, struct base_err *err)
+{
+    const int level = tally->transactional ? BASE_CL_SERIAL : consistency;
+    int rc = BASE_OK;
+    seek(walk, level == tally->consistency ? tally->len : 0);
+    while (rc == BASE_OK && next_mutation(walk))
+        rc = check_available(walk->session, backend, walk->table, walk->mutation.pkey, level, err);
+    tally->consistency = level;
+    return rc;
+}
+
+int nodei_check_buffered_writes(struct node_session *session, const struct base_table *table,
+                                int consistency, struct base_err *err)
+{
+    const struct nodei_backend *backend = session->node->backend;
+    const bool counts_partitions =
+        atomic_load_explicit(&session->node->transactional, memory_order_relaxed);
+    if (BASE_LIKELY(!backend->check_available && !counts_partitions))
+        return BASE_OK;
+
+    struct nodei_write_checks *checks = &session->checks;
+    struct nodei_tally tally = session->txn.tally;
+    struct walk walk = {.session = session, .table = table};
+    const size_t len = session->txn.buf.len;
+    int rc = BASE_OK;
+    for (seek(&walk, tally.len); counts_partitions && next_mutation(&walk);) {
+        tally.transactional = tally.transactional || walk.table->options.transactional;
+        count_partition(checks, &tally, &walk.mutation);
+    }
+    if (backend->check_available)
+        rc = check_replicas(&walk, backend, &tally, consistency, err);
+    else
+        checks->cluster_size_max = 0; /* this process may have become the owner */
+    if (walk.schema)
+        base_schema_release(walk.schema);
+
+    if (rc == BASE_OK)
+        rc = check_partition_count(session, &tally, err);
+    if (rc == BASE_OK && checks->cluster_size_max && len > checks->cluster_size_max)
+        rc = exceed_cluster_size(checks->cluster_size_max, err);
+    /* Unlogged writes and guarded inserts (insert_if_absent.c) are not sent as one batch. */
+    if (rc == BASE_OK && backend->check_batch && !session->unlogged && !session->txn.guard_count)
+        rc = backend->check_batch(session, &tally, err);
+    if (rc != BASE_OK)
+        return rc;
+    tally.len = len;
+    session->txn.tally = tally;
+    return BASE_OK;
+}

@@ -1,0 +1,57 @@
+/* Predicts whether a write would be rejected as unavailable, by the same rules as the write
+ * coordinator and the Paxos proposer, but without sending anything to replicas. */
+#include "base/consistency.h"
+#include "base/schema/schema.h"
+#include "replication/core/core.h"
+#include "replication/metadata/metadata.h"
+#include "replication/replication.h"
+#include "replication/write/write.h"
+#include "ring/members.h"
+
+static bool all_members_alive(const struct repl *repl)
+{
+    for (size_t i = 0; i < repl->ring->member_count; i++)
+        if (!repl_is_alive(repl, repl->ring->members[i].host_id))
+            return false;
+    return true;
+}
+
+static bool all_ranges_available(const struct repl *repl, const struct repli_need *need,
+                                 const struct ring_placement *placement)
+{
+    struct repl_outcome ignored;
+    if (all_members_alive(repl))
+        return true; /* every range has as many live replicas as the one that passed the check */
+    for (size_t i = 0; i < placement->range_count; i++)
+        if (repli_check_alive(repl, need, placement, &placement->ranges[i], true, &ignored) !=
+            BASE_OK)
+            return false;
+    return true;
+}
+
+static int check_replicas(struct repl *repl, struct repl_availability *check)
+{
+    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, check->keyspace);
+    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    const bool is_plain = check->consistency != BASE_CL_SERIAL;
+    struct repli_need need;
+    if (!placement ||
+        repli_need_of(repl, placement, check->consistency, is_plain, &need, NULL) != BASE_OK)
+        return BASE_OK; /* the write itself reports these errors */
+    int rc = repli_check_alive(repl, &need, placement, ring_placement_find(placement, check->token),
+                               true, &check->outcome);
+    check->all_ranges =
+        rc == BASE_OK && check->check_all_ranges && all_ranges_available(repl, &need, placement);
+    return rc;
+}
+
+void repl_check_available(struct repl *repl, struct repl_availability *check)
+{
+    repli_event_begin(repl);
+    check->all_ranges = check->liveness_pending = false;
+    int rc = repli_write_refused(repl, true, &check->outcome.err);
+    if (rc == BASE_OK && repli_is_guest(repl))
+        rc = repli_guest_refresh_liveness(repl, &check->liveness_pending, &check->outcome.err);
+    check->outcome.rc = rc == BASE_OK ? check_replicas(repl, check) : rc;
+    repli_event_end(repl);
+}
