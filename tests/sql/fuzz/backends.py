@@ -14,6 +14,7 @@ class Standalone:
     """The fuzzer's process owns the store, which lies beside the database file. Reopening restarts the store."""
 
     transactional_tables = materialized_views = True
+    is_remote = False
 
     def __init__(self, options, scratch):
         self.build = options.build
@@ -87,6 +88,8 @@ class SecondProcess(Shared):
 class Http(Shared):
     """A node of our own. The fuzzer's process is a coordinator-only member of its cluster."""
 
+    is_remote = True
+
     def __init__(self, options, scratch):
         super().__init__(options, scratch)
         with socket.create_server((options.host, 0)) as first, socket.create_server((options.host, 0)) as second:
@@ -131,6 +134,7 @@ class ExistingServer(Shared):
     """A server that is already running, usually Apache Cassandra 5.0 with its default configuration."""
 
     transactional_tables = materialized_views = False
+    is_remote = True
 
     def __init__(self, options, scratch):
         super().__init__(options, scratch)

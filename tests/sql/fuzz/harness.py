@@ -5,13 +5,13 @@ import re
 import shutil
 import tempfile
 
-from script import CONTENTS, DEFINE, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN, SESSION, SUBSET, WRITE
+from script import CONTENTS, DEFINE, DISCONNECT, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN, SESSION, SUBSET, WRITE
 from values import COUNTER, TYPES
 
 # Errors with which Ringlet declines a valid statement, as docs/sql.md describes. The reference then skips it.
 REFUSAL = re.compile("|".join([
     "allow_filtering",  # The plan needs a scan that the statement does not permit.
-    "by (their )?partition key",  # A scan of a transactional table inside a transaction.
+    "only by partition key",  # A scan of a transactional table inside a transaction.
     "several keys equal the number",  # A text key is compared with a number, and the plan expects one partition.
     "collations of a row-value IN",
     "run it again",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
@@ -96,7 +96,7 @@ class Harness:
         self.directory = tempfile.mkdtemp(dir=scratch)
         self.ringlet = Database(driver, os.path.join(self.directory, "app.db"), self.prepare_ringlet)
         self.reference = Database(driver, os.path.join(self.directory, "reference.db"), self.prepare_reference)
-        self.last_step_failed = False
+        self.last_step_failed = self.is_disconnected = False
         backend.begin_history(self.ringlet.path)
 
     def __enter__(self):
@@ -106,6 +106,7 @@ class Harness:
         self.reference.close()
         self.ringlet.close()
         self.ringlet.session_statements.clear()
+        self.is_disconnected = False
         self.backend.end_history(self.ringlet.connect)
         self.ringlet.close()
         shutil.rmtree(self.directory)
@@ -116,7 +117,8 @@ class Harness:
         if self.driver.version < (3, 42):
             # The Bloom filter of an automatic index loses values that are equal only under a collation.
             connection.execute("PRAGMA automatic_index = OFF")
-        self.backend.prepare_connection(connection)
+        if not self.is_disconnected:
+            self.backend.prepare_connection(connection)
 
     def prepare_reference(self, connection):
         connection.execute("PRAGMA automatic_index = OFF")  # The simpler its plans, the more reliable the reference.
@@ -134,7 +136,8 @@ class Harness:
         self.last_step_failed = False
         if step.kind not in QUERIES and self.in_transaction(1 - step.connection):
             return  # Only a shrunk history has two writers at once. Their behaviour differs by design.
-        if step.kind == REOPEN:
+        if step.kind in (REOPEN, DISCONNECT):
+            self.is_disconnected |= step.kind == DISCONNECT
             self.ringlet.close()
             self.reference.close()
         elif step.kind == NODETOOL:

@@ -147,6 +147,9 @@ class QueryBuilder:
         if chance < 0.65:
             source.single_partition = True
             return [self.equate(prefix + column.name, self.operand(column, 0.02)) for column in table.partition]
+        if chance < 0.7 and not must_use_key:
+            self.needs_autocommit |= table.kind == TRANSACTIONAL
+            return [self.in_collated_subquery(source, column) for column in table.partition]
         if chance < 0.85:
             return [f"{prefix}{column.name} IN ({self.operands([column] * self.pick([2, 3, 5]))})"
                     for column in table.partition]
@@ -157,6 +160,10 @@ class QueryBuilder:
         if chance < 0.95:
             return [f"({row}) IN (SELECT * FROM (VALUES ({first}), ({second})))"]
         return [f"(({row}) = ({first}) OR ({row}) = ({second}))"]
+
+    def in_collated_subquery(self, source, column):
+        collation = self.pick(COLLATIONS + [""])
+        return hide_from_planner(f"{source.prefix}{column.name} IN (SELECT {self.operand(column, 0.04)}{collation})")
 
     def equate(self, left, right):
         return f"{left} = {right}" if self.random() < 0.75 else f"{right} = {left}"
@@ -207,7 +214,7 @@ class QueryBuilder:
     def subquery_term(self, source, column, scope, depth):
         name, chance = source.prefix + column.name, self.random()
         if chance < 0.15:
-            return f"{name} IN (SELECT {self.operand(column)}{self.pick(COLLATIONS + [''])})"
+            return self.in_collated_subquery(source, column)
         inner = self.add_source(local_rate=1)
         partner = self.find_partner(column, [inner])
         if chance < 0.4 or not partner:

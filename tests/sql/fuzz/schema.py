@@ -1,5 +1,5 @@
 """Random schemas, and the plain SQLite tables that model Ringlet's tables in the reference database."""
-from script import DEFINE, KEYSPACE, NEXT, NODE, SESSION, Step, either, ringlet_only
+from script import DEFINE, DISCONNECT, KEYSPACE, NEXT, NODE, SESSION, Step, either, ringlet_only
 from values import COUNTER, EMPTY, INT, INVALID, TEXT, TYPES, literal
 
 # Kinds of table. The last two are ordinary SQLite objects in both databases.
@@ -132,6 +132,9 @@ class Schema:
         if self.prefetches:
             self.steps.append(Step(SESSION, ringlet_only("SELECT ringlet_join_prefetch(1)")))
 
+        # If every table names its node, connections need no ringlet_connect and read the columns from shadow tables.
+        self.disconnects = features.is_remote and rng.random() < 0.3
+
         first = self.add_table(PLAIN)
         self.add_table(PLAIN, like=first)
         self.add_table(PLAIN, partition=[Column("p", INT, MANY_KEYS)])
@@ -145,6 +148,8 @@ class Schema:
             self.add_materialized_view(rng.choice(self.tables[:3]))
         if any(table.is_imported for table in self.tables):
             self.steps.append(Step(SESSION, ringlet_only(f"SELECT ringlet_import('{KEYSPACE}')")))
+        if self.disconnects:
+            self.steps.append(Step(DISCONNECT, ""))
         self.add_local_table("l0", self.tables[2].key + first.partition)
         self.add_local_table("l1", first.key + [rng.choice(first.regular)])
 
@@ -189,7 +194,7 @@ class Schema:
         columns = "".join(f"{c.name} {c.type.name}{' STATIC' * c.static}, " for c in table.columns)
         columns += format_primary_key(table)
         options = format_options(table)
-        if self.rng.random() < 0.4:
+        if self.rng.random() < 0.4 and not self.disconnects:
             with_options = f", with={literal(options)}" if options else ""
             statements = [f"CREATE VIRTUAL TABLE {table.name} USING ringlet(keyspace='{KEYSPACE}', {columns}"
                           f"{with_options})"]
@@ -200,7 +205,8 @@ class Schema:
 
     def attach_table(self, table):
         """Returns the statements that make an existing CQL table visible to SQL under its own name."""
-        arguments = self.rng.choice([None, "", f", node='{NODE}'"])
+        address = f", node='{NODE}'"
+        arguments = address if self.disconnects else self.rng.choice([None, "", address])
         table.is_imported = arguments is None
         if table.is_imported:
             return []

@@ -27,6 +27,7 @@ DEFINE = "define"  # A schema change, which must succeed.
 SESSION = "session"  # A schema change that lasts as long as a connection. Every connection runs it when it opens.
 NODETOOL = "nodetool"  # Flush or compaction.
 REOPEN = "reopen"  # Close all connections.
+DISCONNECT = "disconnect"  # Close all connections. New ones reach the backend only through node= in table definitions.
 QUERIES = (ROWS, ORDERED, SUBSET, CONTENTS)
 
 

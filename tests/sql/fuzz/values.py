@@ -207,7 +207,8 @@ def integer_type(name, bits):
 
 
 def floating_type(name, show):
-    return Type(name, "REAL", [1.0, 2.0, 1.5, 10.0, 0.0, -1.0, 2.5, -0.25, 1024.0], parse_double, show,
+    return Type(name, "REAL", [1.0, 2.0, 1.5, 10.0, 0.0, -1.0, 2.5, -0.25, 1024.0, "NaN", "Infinity"],
+                parse_double, show,
                 spellings=[1, 2, "1", "2.0", "1.5", "1.50", 10, "1e1", 0, -1, "2.5"],
                 strays=[0.1, 1.75, 16777217, "abc", "", b"1"], family="number")
 

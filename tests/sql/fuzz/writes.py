@@ -138,9 +138,9 @@ class WriteBuilder(QueryBuilder):
 
     def update_key(self, table):
         """Moves rows from one value of a key column to another, so no row can collide with another moving row."""
-        if table.kind in (STATIC, COUNTERS):
+        if table.kind == COUNTERS:  # Ringlet refuses to move counters, or static values to another partition.
             return self.update(table)
-        source, column = self.target(table), self.pick(table.key)
+        source, column = self.target(table), self.pick(table.clustering if table.kind == STATIC else table.key)
         if self.random() < 0.5:
             conflict = self.pick(UPDATE_CONFLICTS + [" OR FAIL"])
             where = " AND ".join(self.match_key(source, table.key))
@@ -148,8 +148,8 @@ class WriteBuilder(QueryBuilder):
             conflict = self.pick(UPDATE_CONFLICTS)
             where = self.where_for_write(source, self.match_key(source, [column]))
         assignments = f"{column.name} = {self.value(table, column, 0.05)}"
-        if self.random() < 0.3:
-            other = self.pick(table.regular)
+        other = self.pick(table.regular)
+        if self.random() < 0.3 and not other.static:
             assignments += optional(f", {other.name} = {convert(other, literal(self.pick(other.values + [None])))}")
         return WRITE, f"UPDATE{conflict} {table.name} SET {assignments} WHERE {where}"
 
@@ -173,6 +173,15 @@ class WriteBuilder(QueryBuilder):
             self.where(source, required=required, depth=1)
         return WRITE, f"UPDATE {table.name} SET {', '.join(assignments)} FROM ({joined}) joined WHERE {where}"
 
+    def update_from_duplicates(self, table):
+        """Joins each target row with two rows. It changes once, but for a virtual table SQLite counts it twice."""
+        if self.trigger_row:
+            return self.update(table)
+        source = self.target(table)
+        assignments, required = self.assign(source)
+        return ACTION, (f"UPDATE {table.name} SET {', '.join(assignments)} FROM (SELECT 1 UNION ALL SELECT 2) twice"
+                        f" WHERE {self.where(source, required=required, depth=1)}")
+
     def delete(self, table):
         if table.kind == COUNTERS:  # A deleted counter must not be used again; see Workload.delete_counters.
             return self.update(table)
@@ -184,6 +193,9 @@ class WriteBuilder(QueryBuilder):
 
     # CQL. These statements store what SQL cannot: rows without a marker, and range and partition tombstones.
 
+    def can_use_cql(self, table):
+        return table.kind == PLAIN and not self.trigger_row and not self.schema.disconnects
+
     def call_cql(self, table, text, values):
         # ringlet_cql takes part in a transaction only after an SQL statement has written to a Ringlet table.
         enlist = f"DELETE FROM {table.name} WHERE 0{NEXT}" if self.in_transaction else ""
@@ -193,7 +205,7 @@ class WriteBuilder(QueryBuilder):
         return [self.pick([value for value in column.values if value not in ("", b"")]) for column in columns]
 
     def update_in_cql(self, table):
-        if table.kind != PLAIN or self.trigger_row:
+        if not self.can_use_cql(table):
             return self.update(table)
         column = self.pick(table.regular)
         value, key = self.pick(column.values + [None]), self.draw_key(table.key)
@@ -205,7 +217,7 @@ class WriteBuilder(QueryBuilder):
         return ACTION, either(self.call_cql(table, text, [value] + key), model)
 
     def delete_in_cql(self, table):
-        if table.kind != PLAIN or self.trigger_row:
+        if not self.can_use_cql(table):
             return self.delete(table)
         columns = table.key[:len(table.partition) + int(self.random() * (len(table.clustering) + 1))]
         operators = ["="] * len(columns)
@@ -248,7 +260,7 @@ class WriteBuilder(QueryBuilder):
                        f" WHERE id % 8 = {self.pick(range(8))}")
 
     WRITE_FORMS = ([insert_values] * 12 + [insert_select] * 2 + [update] * 6 + [update_key] * 2 + [update_from] * 2
-                   + [delete] * 3 + [update_in_cql, delete_in_cql])
+                   + [delete] * 3 + [update_from_duplicates, update_in_cql, delete_in_cql])
 
     def write(self, table):
         return self.write_local(table) if table.kind == LOCAL else self.pick(self.WRITE_FORMS)(self, table)
