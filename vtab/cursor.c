@@ -294,8 +294,9 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
         const struct base_column *column =
             c->binding->columns[c->filters[i].column - table->column_first];
         if (column)
-            rc =
-                vtabi_request_check_collation(&c->request, column, argv[first + i], first + i, err);
+            rc = vtabi_request_check_collation(&c->request, column,
+                                               c->filters[i].op == '~' ? NULL : argv[first + i],
+                                               first + i, err);
     }
     return rc == BASE_OK ? put_equalities(c, err) : rc;
 }
@@ -305,7 +306,7 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
 {
     struct vtabi_table *table = table_of(c);
     const int limit_at = argc - c->plan.limit - c->plan.offset;
-    const bool was_checked = c->request.notes.has_no_collated_in;
+    const bool was_checked = c->request.notes.has_no_hidden_collation;
     int at = 0;
     c->expected_rows = read_limit(&c->plan, argv + limit_at);
     int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
@@ -319,7 +320,7 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
     }
     if (rc == BASE_OK && c->plan.filter_count)
         rc = read_filters(c, idx_str, argv, (size_t)at, err);
-    if (c->request.notes.has_no_collated_in != was_checked)
+    if (c->request.notes.has_no_hidden_collation != was_checked)
         vtabi_plan_set_notes(idx_str, &c->request.notes);
     return rc;
 }

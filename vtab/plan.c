@@ -120,11 +120,6 @@ static sqlite3_value *literal_operand(const struct planner *p, int i)
     return sqlite3_vtab_rhs_value(p->info, i, &value) == SQLITE_OK ? value : NULL;
 }
 
-static bool has_own_collation(const struct base_type *type)
-{
-    return strcmp(vtabi_collation(type), "BINARY") != 0;
-}
-
 /* Returns true if SQLite sorts the type's values as the store does. It sorts collections as their
  * JSON text, and text in a UTF-16 database by its UTF-16 bytes. */
 static bool sorts_as_stored(const struct planner *p, const struct base_type *type)
@@ -132,7 +127,7 @@ static bool sorts_as_stored(const struct planner *p, const struct base_type *typ
     if (base_type_is_textual(type))
         return vtabi_host_is_utf8(p->table->host);
     return base_type_traits[type->kind]->sql != BASE_SQL_TEXT ? type->kind < BASE_TYPE_LIST
-                                                              : has_own_collation(type);
+                                                              : vtabi_has_collation(type);
 }
 
 /* For every column of (a, b) IN (SELECT ...), SQLite reports the collation of the first. Returns
@@ -163,10 +158,11 @@ static bool compares_by_type(const struct planner *p, int i)
     if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
         sqlite3_stricmp(collation, vtabi_collation(column->type)) == 0)
         return true;
-    /* BINARY comes from another table's column on the left of a join condition, which we compare by
-     * type (docs/sql.md). With a literal it comes from COLLATE, LIKE or GLOB, and means bytes. */
+    /* BINARY usually comes from another table's column on the left of a join condition. An equality
+     * is then still compared by type (docs/sql.md), so that the join can look the key up. xFilter
+     * detects the other cause, an explicit COLLATE BINARY. */
     if (sqlite3_stricmp(collation, "BINARY") == 0)
-        return !literal_operand(p, i);
+        return is_equality(p->info->aConstraint[i].op) && !literal_operand(p, i);
     return has_collation_of_row_value(p, i, collation);
 }
 
@@ -227,6 +223,10 @@ static void pass_operand(struct planner *p, int i)
 static bool use_constraint(struct planner *p, int i)
 {
     const bool in = i < OMIT_INDEX_END && sqlite3_vtab_in(p->info, i, 1);
+    const struct base_column *column = constrained_column(p, i);
+    if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
+        sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
+        p->notes.binary |= (uint64_t)1 << p->argc;
     pass_operand(p, i);
     p->info->aConstraintUsage[i].omit = is_exact(p, i);
     p->plan.in |= in;
@@ -381,7 +381,7 @@ static const char *may_filter(const struct planner *p, int i)
         return NULL;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
     /* SQLite looks a value up in an IN list, whereas we would convert the list in each xFilter. */
-    if (in && p->plan.kind != VTABI_PLAN_SCAN && !has_own_collation(column->type))
+    if (in && p->plan.kind != VTABI_PLAN_SCAN && !vtabi_has_collation(column->type))
         return NULL;
     /* A filter that SQLite has to repeat is worthwhile only if an index serves it. */
     if (!is_exact(p, i) && (in || op != SQLITE_INDEX_CONSTRAINT_EQ ||

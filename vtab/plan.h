@@ -40,9 +40,11 @@ struct vtabi_plan {
 struct vtabi_plan_notes {
     uint64_t columns_used; /* the statement's colUsed */
     uint64_t literals;     /* bit i is set if argument i is a literal in the statement */
+    uint64_t binary; /* bit i is set if SQLite reported BINARY for a type with its own collation */
     bool allows_filtering;
-    bool ordered, unique;    /* the plan has promised SQLite an order; at most one row */
-    bool has_no_collated_in; /* set by xFilter, so that the statement's text is searched once */
+    bool ordered, unique; /* the plan has promised SQLite an order; at most one row */
+    bool
+        has_no_hidden_collation; /* set by xFilter, so that the statement's text is searched once */
 };
 struct vtabi_plan_notes vtabi_plan_get_notes(const char *idx_str);
 /* Overwrites the notes. idxStr is our own allocation and belongs to one prepared statement. */

@@ -11,6 +11,7 @@
 
 #include "base/schema/schema.h"
 #include "base/type/key.h"
+#include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 
 #define PRODUCT_MAX 1000000u /* keys or slices of one query's IN lists */
@@ -180,27 +181,38 @@ static int add_matches(struct destination *to, const struct base_column *column,
     return rc == BASE_OK ? add_operand(to->request, to->lists, to->list, column, in, to->err) : rc;
 }
 
-/* Returns the VTABI_COLLATED_* flags that may apply to a term on this column. */
-static unsigned find_collated_in(struct vtabi_request *request, const struct base_column *column,
-                                 bool is_list)
+/* Returns true if the statement uses COLLATE in one of the ways in `kinds` (VTABI_COLLATED_*). */
+static bool has_hidden_collation(struct vtabi_request *request, unsigned kinds)
 {
-    if (request->notes.has_no_collated_in || !base_type_is_textual(column->type))
-        return 0;
-    const unsigned found = vtabi_find_collated_in(request->table->host->db, request->has_lists);
-    request->notes.has_no_collated_in = found == 0;
-    return found & (is_list ? VTABI_COLLATED_SUBQUERY : VTABI_COLLATED_ROW_VALUE);
+    if (request->notes.has_no_hidden_collation || !kinds)
+        return false;
+    const unsigned found =
+        vtabi_find_hidden_collations(request->table->host->db, request->has_lists);
+    request->notes.has_no_hidden_collation = found == 0;
+    return (found & kinds) != 0;
 }
 
 int vtabi_request_check_collation(struct vtabi_request *request, const struct base_column *column,
                                   sqlite3_value *in, size_t argument, struct base_err *err)
 {
-    if (!base_type_is_textual(column->type) || is_literal(request, argument) ||
-        sqlite3_value_frombind(in) || !find_collated_in(request, column, false))
+    unsigned kinds = 0;
+    if (request->notes.has_no_hidden_collation || is_literal(request, argument) ||
+        !(base_type_is_textual(column->type) || vtabi_has_collation(column->type)))
+        return BASE_OK;
+    if (!in)
+        kinds = VTABI_COLLATED_SUBQUERY;
+    else if (!sqlite3_value_frombind(in))
+        kinds = VTABI_COLLATED_ROW_VALUE;
+    if (argument < 64 && request->notes.binary >> argument & 1)
+        kinds |= VTABI_COLLATED_BINARY;
+    if (!has_hidden_collation(request, kinds))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
-                        "%s.%.*s: SQLite does not tell a virtual table the collations of a "
-                        "row-value IN: use EXISTS or a join instead",
-                        request->table->name, BASE_SLICE_ARG(column->name));
+                        "%s.%.*s: SQLite does not tell a virtual table whether the statement's "
+                        "COLLATE applies to this column: remove it, or write +%.*s in the "
+                        "comparison so that SQLite evaluates it",
+                        request->table->name, BASE_SLICE_ARG(column->name),
+                        BASE_SLICE_ARG(column->name));
 }
 
 static int add_single(struct destination *to, const struct base_column *column, sqlite3_value *in,
@@ -234,9 +246,10 @@ static int add_list(struct vtabi_request *request, struct lists *lists,
     int sqlite = request->has_lists ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
     if (sqlite != SQLITE_OK && sqlite != SQLITE_DONE)
         return add_single(&to, column, in, index);
-    if (find_collated_in(request, column, true))
+    if (base_type_is_textual(column->type) &&
+        has_hidden_collation(request, VTABI_COLLATED_SUBQUERY))
         return vtabi_key_search(request, column, NULL, add_found_key, &to, err);
-    int rc = BASE_OK;
+    int rc = vtabi_request_check_collation(request, column, NULL, index, err);
     for (; rc == BASE_OK && sqlite == SQLITE_OK && value; sqlite = sqlite3_vtab_in_next(in, &value))
         rc = add_matches(&to, column, value, false);
     return rc;

@@ -419,6 +419,24 @@ static bool names_key_column(const struct vtabi_write *w)
     return false;
 }
 
+static bool contains_decimal(const struct base_type *type)
+{
+    bool found = type->kind == BASE_TYPE_DECIMAL;
+    for (size_t i = 0; i < type->param_count && !found; i++)
+        found = contains_decimal(type->params[i]);
+    return found;
+}
+
+/* Returns true if the clustering key does not preserve the values as written: 1.50 and 1.5 have the
+ * same key. Every write must then repeat the original values, or the row would lose them. */
+static bool has_lossy_clustering(const struct base_table *schema)
+{
+    for (size_t i = 0; i < schema->clustering_count; i++)
+        if (contains_decimal(schema->columns[schema->partition_key_count + i].type))
+            return true;
+    return false;
+}
+
 /* Returns INVALID if the row cannot get the key in w->w without losing something. */
 static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey)
 {
@@ -497,7 +515,7 @@ static int check_static_key(struct vtabi_write *w, struct base_slice pkey)
                         w->table->name);
 }
 
-/* An UPDATE that assigns key columns, and so needs the current row. */
+/* An UPDATE that needs the current row, to move it or to keep the spelling of its key. */
 static int update_known(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
     struct vtabi_writer *b = w->w;
@@ -573,7 +591,7 @@ static int update(struct vtabi_write *w, sqlite3_value *old_k, sqlite3_value *ne
     base_buf_reset(&w->w->originals);
     if (rc != BASE_OK || is_repeated)
         return rc;
-    if (names_key_column(w))
+    if (names_key_column(w) || has_lossy_clustering(w->schema))
         return update_known(w, pkey, ckey);
     rc = set_hidden(w);
     return rc == BASE_OK ? update_cells(w, pkey, ckey) : rc;

@@ -340,8 +340,9 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                   struct base_err *err);
-/* Returns INVALID if the operand of an equality may come from a row-value IN with a COLLATE clause,
- * for which the plan would miss rows. `argument` is the operand's index in xFilter's arguments. */
+/* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
+ * reported, so that the plan could return the wrong rows. `in` is NULL for a whole IN list, and
+ * `argument` is its index in xFilter's arguments. */
 BASE_MUST int vtabi_request_check_collation(struct vtabi_request *request,
                                             const struct base_column *column, sqlite3_value *in,
                                             size_t argument, struct base_err *err);

@@ -291,12 +291,46 @@ static int write_row(struct writing *w, const struct base_table *table, struct b
     return rc == BASE_OK ? update(w, table, pkey, ckey, row.originals, all, assignments) : rc;
 }
 
+/* Appends one INSERT ... IF NOT EXISTS for the mutation's only row and its static values, which
+ * all have the same timestamp and TTL. Either may be missing. */
+static int write_new_row(struct writing *w, const struct base_table *table, struct base_mutation *m)
+{
+    struct base_slice ckey = {0}, encoded[2] = {m->static_row};
+    struct nodei_assignment *parts[2] = {NULL};
+    struct base_row row = {0};
+    size_t counts[2] = {0};
+    int rc = BASE_OK;
+    if (m->row_count && !base_mutation_row(&m->rows, &ckey, &encoded[1]))
+        return damaged(w);
+    for (size_t i = 0; rc == BASE_OK && i < 2; i++)
+        if (encoded[i].len)
+            rc = base_row_decode(encoded[i], &row)
+                     ? nodei_assignments(&w->arena, table, &row, w->now_s, &w->ends, &parts[i],
+                                         &counts[i], w->err)
+                     : damaged(w);
+    const size_t count = counts[0] + counts[1];
+    struct nodei_assignment *all = base_arena_alloc(&w->arena, (count + 1) * sizeof *all);
+    if (rc != BASE_OK || !all)
+        return rc != BASE_OK ? rc : base_err_no_memory(w->err, "write");
+    for (size_t i = 0; i < count; i++)
+        all[i] = i < counts[0] ? parts[0][i] : parts[1][i - counts[0]];
+    if (!ckey.len && count) { /* a static row has no marker that carries the TTL */
+        row.ttl = all[0].ttl;
+        row.expires_s = w->now_s + row.ttl;
+    }
+    rc = insert(w, table, m->pkey, ckey, &row, all, count);
+    /* Anything that the INSERT could not take makes a second statement, which is refused. */
+    return rc == BASE_OK ? update(w, table, m->pkey, ckey, row.originals, all, count) : rc;
+}
+
 static int write_mutation(struct writing *w, struct base_mutation *m)
 {
     const struct base_table *table = base_schema_table_by_id(w->schema, m->table_id);
     int rc = BASE_OK;
     if (!table)
         return base_err_set(w->err, BASE_E_NOTFOUND, "the table was dropped");
+    if (w->if_absent && m->row_count <= 1 && !m->range_count && base_deletion_is_none(m->deletion))
+        return write_new_row(w, table, m);
     if (!base_deletion_is_none(m->deletion))
         rc = delete_range(w, table, m->pkey, NULL, m->deletion.ts);
     for (uint64_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
@@ -437,8 +471,7 @@ static int write_if_absent(struct writing *w, struct base_slice condition)
         one.kind != BASE_CONDITION_NOT_EXISTS || w->count != 1)
         return base_err_set(
             w->err, BASE_E_INVALID,
-            "within a transaction, and with static columns, there are no conditions "
-            "on this cluster");
+            "over cassandra:// a conditional write cannot be part of a transaction: commit first");
     base_arena_init(&arena);
     nodei_foreign_let_pass(w->session->node);
     int rc = nodei_foreign_send(w->foreign, w->statements, &options, &wire, w->err);

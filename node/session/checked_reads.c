@@ -486,9 +486,11 @@ int nodei_write_checked(struct node_session *session, const struct base_write *w
         return conflict(err);
     base_buf_init(&page, PAGE_MAX);
     int rc = session->checked->scans.count ? validate_scans(session, write, &page, err) : BASE_OK;
+    /* A round may apply its mutations more than once, which counters do not tolerate. */
+    const bool in_round = session->checked->partitions.count && !session->txn.counts;
     if (rc == BASE_OK && session->checked->partitions.count)
-        rc = carry_out(session, NULL, (struct base_slice){0}, write, &page, err);
-    else if (rc == BASE_OK)
+        rc = carry_out(session, NULL, (struct base_slice){0}, in_round ? write : NULL, &page, err);
+    if (rc == BASE_OK && !in_round)
         rc = nodei_txn_send(session, write, err);
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     base_buf_fini(&page);

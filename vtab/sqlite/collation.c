@@ -25,7 +25,7 @@ static const char *const names[BASE_TYPE_LIST] = {BASE_TYPE_SCALARS(X)};
 #undef X
 
 /* Durations have no order that a user would see in them. */
-static bool has_collation(const struct base_type *type)
+bool vtabi_has_collation(const struct base_type *type)
 {
     return type->kind < BASE_TYPE_LIST && base_type_traits[type->kind]->sql == BASE_SQL_TEXT &&
            !base_type_is_textual(type) && type->kind != BASE_TYPE_DURATION;
@@ -33,7 +33,7 @@ static bool has_collation(const struct base_type *type)
 
 const char *vtabi_collation(const struct base_type *type)
 {
-    return has_collation(type) ? names[type->kind] : "BINARY";
+    return vtabi_has_collation(type) ? names[type->kind] : "BINARY";
 }
 
 /* Returns the text's position among the type's values. `out` receives the nearest value. */
@@ -82,7 +82,7 @@ int vtabi_collations_register(sqlite3 *db)
 {
     for (enum base_type_kind kind = 0; kind < BASE_TYPE_LIST; kind++) {
         const struct base_type *type = base_type_scalar(kind);
-        if (!type || !has_collation(type))
+        if (!type || !vtabi_has_collation(type))
             continue;
         struct collation *collation = sqlite3_malloc64(sizeof *collation);
         if (!collation)

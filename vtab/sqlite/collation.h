@@ -3,11 +3,14 @@
 #define VTAB_SQLITE_COLLATION_H
 
 #include <sqlite3ext.h>
+#include <stdbool.h>
 
 struct base_type;
 
 /* Registers all collations on the connection. Returns an SQLite result code. */
 int vtabi_collations_register(sqlite3 *db);
+/* Returns true if the type's values are TEXT in SQL and have a collation other than BINARY. */
+bool vtabi_has_collation(const struct base_type *type);
 /* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
  * for example, or "BINARY" if the type has none. */
 const char *vtabi_collation(const struct base_type *type);

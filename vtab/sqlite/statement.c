@@ -100,7 +100,7 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
     return token_names(read_insert_target(&text), table) && yields_single_row(text);
 }
 
-/* COLLATE inside IN. */
+/* Hidden collations. */
 
 static bool starts_subquery(struct base_slice text)
 {
@@ -152,6 +152,10 @@ static unsigned search_text(const char *sql)
             found |= VTABI_COLLATED_SUBQUERY;
         if (vtabi_token_is(token, "(") && is_collated_row_value(text))
             found |= VTABI_COLLATED_ROW_VALUE;
+        if (vtabi_token_is(token, "collate")) {
+            struct base_slice rest = text;
+            found |= token_names(vtabi_next_token(&rest), "binary") ? VTABI_COLLATED_BINARY : 0;
+        }
     }
     return found;
 }
@@ -188,7 +192,7 @@ static unsigned search_schemas(sqlite3 *db)
     return found;
 }
 
-unsigned vtabi_find_collated_in(sqlite3 *db, bool in_schema)
+unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema)
 {
     unsigned found = 0;
     for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))

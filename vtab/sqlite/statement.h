@@ -15,13 +15,14 @@ unsigned vtabi_running_statement_count(sqlite3 *db);
 /* Returns true if the only running write is an INSERT of at most one row directly into `table`. */
 bool vtabi_is_single_row_insert(sqlite3 *db, const char *table);
 
-/* IN operators whose collation sqlite3_vtab_collation() reports wrongly. A bit mask. */
+/* Uses of COLLATE that sqlite3_vtab_collation() does not reveal. A bit mask. */
 enum {
     VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */
     VTABI_COLLATED_ROW_VALUE = 2, /* (a, b) IN (...) with COLLATE on either side */
+    VTABI_COLLATED_BINARY = 4,    /* COLLATE BINARY, which is reported as an ordinary column is */
 };
-/* Returns the kinds of such operators that occur in the running statements. With `in_schema` it
+/* Returns the kinds of such uses that occur in the running statements. With `in_schema` it
  * also searches the views and triggers of the databases in use, which costs a query on each. */
-unsigned vtabi_find_collated_in(sqlite3 *db, bool in_schema);
+unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema);
 
 #endif

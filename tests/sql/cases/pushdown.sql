@@ -1,0 +1,59 @@
+-- Pushing a term, an order or a limit down to the store does not change the result.
+SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleStrategy'', ''replication_factor'': 1}');
+CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p INT, c INT, d INT, used INT, quota INT, s TEXT, PRIMARY KEY (p, c, d));
+INSERT INTO t VALUES (1, 1, 1, 0, 5, 'keep'), (1, 1, 2, 9, 5, 'KEEP'), (1, 1, 3, 0, 5, 'other'), (1, 2, 1, 0, 5, '05'), (1, 2, 2, 0, 5, '5'), (2, 1, 1, 0, 5, NULL);
+-- Keyset pagination: expect 1|3 2|1, then 1|1, then 1.
+SELECT c, d FROM t WHERE p = 1 AND (c, d) > (1, 2) ORDER BY c, d LIMIT 2;
+SELECT c, d FROM t WHERE p = 1 AND (c, d) < (1, 2) ORDER BY c DESC, d DESC LIMIT 1;
+SELECT EXISTS (SELECT 1 FROM t WHERE p = 1 AND (c, d) > (1, 2));
+-- LIMIT beside a comparison of two columns, and OFFSET on a compound: expect 2, 2, then 4.
+SELECT d FROM t WHERE used > quota AND p = 1 LIMIT 10;
+SELECT d FROM t WHERE p = 1 AND used > quota LIMIT 1;
+SELECT count(*) FROM (SELECT c FROM t WHERE p = 2 UNION ALL SELECT c FROM t WHERE p = 1 LIMIT 10 OFFSET 2);
+-- COLLATE on a regular column: expect 2, then 3.
+SELECT count(*) FROM t WHERE allow_filtering = 1 AND s IN (SELECT 'keep' COLLATE NOCASE);
+SELECT count(*) FROM t WHERE p = 1 AND s <> 'keep' COLLATE NOCASE;
+-- An ON clause of an outer join does not filter the left table: expect 5.
+SELECT count(*) FROM t LEFT JOIN (SELECT 1) ON t.used <> 0 WHERE p = 1;
+-- Text compared with an INTEGER column, an untyped column and a literal: expect 2, 0 and 1 in each of three places.
+CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', p TEXT, c TEXT, n INT, PRIMARY KEY (p, c));
+INSERT INTO k VALUES ('05', 'x', 1), ('5', 'x', 2), ('a', '05', 3), ('a', '5', 4), ('a', 'b', 5), ('A', 'B', 6), ('a', 'B', 7);
+CREATE TABLE l(i INTEGER, untyped);
+INSERT INTO l VALUES (5, 5);
+SELECT (SELECT count(*) FROM l CROSS JOIN t ON s = i AND p = 1), (SELECT count(*) FROM l CROSS JOIN t ON s = untyped AND p = 1), (SELECT count(*) FROM t WHERE s = 5 AND p = 1);
+SELECT (SELECT count(*) FROM l JOIN k ON p = i), (SELECT count(*) FROM l JOIN k ON p = untyped), (SELECT count(*) FROM k WHERE p = 5);
+SELECT (SELECT count(*) FROM l CROSS JOIN k ON c = i AND p = 'a'), (SELECT count(*) FROM l CROSS JOIN k ON c = untyped AND p = 'a'), (SELECT count(*) FROM k WHERE c = 5 AND p = 'a');
+-- The same in IN and in a range: expect 2, then 2.
+SELECT count(*) FROM k WHERE p IN (SELECT i FROM l);
+SELECT count(*) FROM l CROSS JOIN k ON p = 'a' AND c <= i;
+-- A DELETE that SQLite would stop after the first of two matching keys is refused.
+DELETE FROM k WHERE p = (SELECT i FROM l) AND c = 'x';
+-- COLLATE inside IN on key columns, also in a view: expect 5, 2, 2, then a refusal for a row value.
+SELECT count(*) FROM k WHERE p IN (SELECT 'a' COLLATE NOCASE);
+SELECT count(*) FROM k WHERE p = 'a' AND c IN (SELECT 'b' COLLATE NOCASE);
+CREATE VIEW collated AS SELECT * FROM k WHERE p = 'a' AND c IN (SELECT 'b' COLLATE NOCASE);
+SELECT count(*) FROM collated;
+DROP VIEW collated;
+SELECT count(*) FROM k WHERE (p, c) IN (SELECT 'a', 'b' COLLATE NOCASE FROM l);
+-- Without allow_filtering, the search for numeric texts stops at 10,000 partitions: expect a refusal, then 1 and 1.
+CREATE VIRTUAL TABLE big USING ringlet(keyspace='lab', p TEXT PRIMARY KEY);
+SELECT ringlet_batch('unlogged');
+WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 10001) INSERT INTO big SELECT i FROM n;
+SELECT count(*) FROM l JOIN big ON p = i;
+SELECT count(*) FROM l JOIN big ON p = CAST(i AS TEXT);
+SELECT count(*) FROM l CROSS JOIN big ON p = i AND allow_filtering = 1;
+-- Operands of another storage class, GLOB, and explicit BINARY on typed columns.
+CREATE VIRTUAL TABLE y USING ringlet(keyspace='lab', p INT, day DATE, b BLOB, n VARINT, price DECIMAL, PRIMARY KEY (p, day));
+INSERT INTO y VALUES (1, '2026-11-23', x'00', 2, '10.0');
+-- Expect 1 in every column.
+SELECT (SELECT count(*) FROM y WHERE p = 1 AND b > 'a'), (SELECT count(*) FROM y WHERE p = 1 AND b > 1.5), (SELECT count(*) FROM y WHERE p = 1 AND (n > 1.5 OR n IS NULL)),
+  (SELECT count(*) FROM y WHERE p = 1 AND day GLOB '2026-11*'), (SELECT count(*) FROM y WHERE p = 1 AND price < '2' COLLATE BINARY), (SELECT count(*) FROM y WHERE p = '1e0');
+-- A frozen collection sorts as its JSON text, whatever the plan: expect [10] first, then 0.
+CREATE VIRTUAL TABLE f USING ringlet(keyspace='lab', p INT, c frozen<list<int>>, PRIMARY KEY (p, c));
+INSERT INTO f VALUES (1, '[9]'), (1, '[10]');
+SELECT c FROM f WHERE p = 1 ORDER BY c;
+SELECT count(*) FROM f WHERE p = 1 AND c > '[9]';
+-- An ASCII column compared with other text: expect 1.
+CREATE VIRTUAL TABLE a USING ringlet(keyspace='lab', p INT, c ASCII, PRIMARY KEY (p, c));
+INSERT INTO a VALUES (1, 'a'), (1, 'z');
+SELECT count(*) FROM a WHERE p = 1 AND c > 'bé';
