@@ -271,7 +271,7 @@ static int put_equalities(struct cursor *c, struct base_err *err)
         const struct vtabi_filter *filter = &c->filters[i];
         const struct base_column *column =
             c->binding->columns[filter->column - table_of(c)->column_first];
-        if (column && filter->op == '=' && !filter->always && !filter->never &&
+        if (column && filter->op == '=' && !filter->ignored && !filter->always && !filter->never &&
             !vtabi_is_zero(column->type, filter->operands[0]) &&
             vtabi_has_value_index(table, column))
             c->equal[n++] = (struct base_filter){

@@ -51,6 +51,13 @@ bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in
     return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) && !sqlite3_value_frombind(in);
 }
 
+int vtabi_alternative_class(const struct base_type *type)
+{
+    if (type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_TIMEUUID)
+        return SQLITE_BLOB;
+    return type->kind == BASE_TYPE_BOOLEAN || type->kind == BASE_TYPE_BLOB ? SQLITE_TEXT : 0;
+}
+
 /* Converts the operand as SQLite does before it compares it with a column of this type. */
 static void apply_affinity(const struct base_type *type, sqlite3_value *in,
                            struct base_sql_value *out)
@@ -175,7 +182,11 @@ static int set_single(const struct vtabi_table *table, struct vtabi_filter *filt
     int rc = vtabi_operand(table, column, in, &operand, &filter->values, err);
     if (rc != BASE_OK)
         return rc;
-    adjust(filter, operand);
+    if (filter->op == '!')
+        filter->ignored = operand != BASE_OPERAND_EXACT ||
+                          sqlite3_value_type(in) != vtabi_alternative_class(column->type);
+    else
+        adjust(filter, operand);
     filter->operands = sqlite3_malloc64(sizeof filter->operands[0]);
     if (!filter->operands)
         return base_err_no_memory(err, NULL);
@@ -204,7 +215,7 @@ int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_bind
         if (!column)
             filter->never = true; /* dropped since the plan was made: NULL */
         else if (vtabi_may_compare_as_number(column->type, argv[i], literals >> i & 1))
-            filter->always = true; /* SQLite tests the term */
+            filter->ignored = true;
         else if (filter->op == '~')
             rc = set_list(table, filter, column, argv[i], err);
         else
@@ -248,6 +259,8 @@ static bool passes(const struct vtabi_filter *filter, const struct base_type *ty
     switch (filter->op) {
     case '=':
         return c == 0;
+    case '!':
+        return c != 0;
     case '<':
         return c < 0;
     case 'l':
@@ -268,6 +281,8 @@ int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filt
             row->binding->columns[filters[i].column - table->column_first];
         struct base_slice value;
         bool present;
+        if (filters[i].ignored)
+            continue;
         int rc = vtabi_row_value(row, column, &value, &present, err);
         if (rc != BASE_OK)
             return rc;

@@ -3,7 +3,8 @@
  * 1. Planning never fails, because SQLite offers the terms of an OR one at a time. A query that
  *    cannot be served gets a plan that costs 1e50 and fails in xFilter.
  * 2. A term is used only if SQLite would compare as the column's type does. SQLite does not report
- *    the collation of <>, so that operator is never used.
+ *    the collation of <>, and version 3.40 offers that operator even from the ON clause of an outer
+ *    join. The cursor evaluates it only for operands that SQLite would not understand (filter.c).
  * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
  *    text column that depends on the affinity of the other operand, which is not reported, so only
  *    terms with a text literal are omitted there. SQLite also retests terms past the 16th.
@@ -170,6 +171,8 @@ static bool compares_by_type(const struct planner *p, int i)
 static bool is_exact(const struct planner *p, int i)
 {
     const struct base_column *column = constrained_column(p, i);
+    if (p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_NE)
+        return false;
     if (!column || !base_type_is_textual(column->type))
         return true;
     sqlite3_value *literal = literal_operand(p, i);
@@ -224,7 +227,7 @@ static bool use_constraint(struct planner *p, int i)
 {
     const bool in = i < OMIT_INDEX_END && sqlite3_vtab_in(p->info, i, 1);
     const struct base_column *column = constrained_column(p, i);
-    if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
+    if (p->argc < 64 && column && vtabi_has_collation(column->type) && is_equality(p->info->aConstraint[i].op) &&
         sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
         p->notes.binary |= (uint64_t)1 << p->argc;
     pass_operand(p, i);
@@ -357,6 +360,8 @@ static const char *filter_op(unsigned char op, bool in)
     switch (op) {
     case SQLITE_INDEX_CONSTRAINT_EQ:
         return in ? "~" : "=";
+    case SQLITE_INDEX_CONSTRAINT_NE:
+        return "!";
     case SQLITE_INDEX_CONSTRAINT_GT:
         return ">";
     case SQLITE_INDEX_CONSTRAINT_GE:
@@ -377,7 +382,14 @@ static const char *may_filter(const struct planner *p, int i)
     const unsigned char op = p->info->aConstraint[i].op;
     const struct base_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
     if (i >= OMIT_INDEX_END || !column || column->type->kind >= BASE_TYPE_LIST ||
-        column->type->kind == BASE_TYPE_DURATION || !may_use(p, i))
+        column->type->kind == BASE_TYPE_DURATION || !p->info->aConstraint[i].usable)
+        return NULL;
+    if (op == SQLITE_INDEX_CONSTRAINT_NE) {
+        const int other = vtabi_alternative_class(column->type);
+        sqlite3_value *literal = literal_operand(p, i);
+        return other && (!literal || sqlite3_value_type(literal) == other) ? "!" : NULL;
+    }
+    if (!may_use(p, i))
         return NULL;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
     /* SQLite looks a value up in an IN list, whereas we would convert the list in each xFilter. */

@@ -268,8 +268,9 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 
 struct vtabi_filter {
     int column;             /* declared index */
-    char op;                /* '=', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
+    char op;                /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
     bool always, never;     /* for values that are not NULL */
+    bool ignored; /* with this operand, the term is left to SQLite */
     struct base_buf values; /* operands, one after the other */
     struct base_slice *operands;
     size_t operand_count;
@@ -303,6 +304,9 @@ bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in);
 /* Returns true if the type is textual and `in` is a number that may have numeric affinity. SQLite
  * then converts the column's values to numbers. Literals and parameters have no affinity. */
 bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal);
+/* Returns the storage class (SQLITE_*) of a second way to write the type's values, which SQLite
+ * cannot compare with the first: TEXT 'true' for a boolean. Returns 0 if there is none. */
+int vtabi_alternative_class(const struct base_type *type);
 /* Places a comparison's operand among the column's values, as base_operand_from_sql does, after
  * applying the column's affinity to `in`. Appends the serialized value to `out`. */
 BASE_MUST int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
