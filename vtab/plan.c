@@ -227,7 +227,8 @@ static bool use_constraint(struct planner *p, int i)
 {
     const bool in = i < OMIT_INDEX_END && sqlite3_vtab_in(p->info, i, 1);
     const struct base_column *column = constrained_column(p, i);
-    if (p->argc < 64 && column && vtabi_has_collation(column->type) && is_equality(p->info->aConstraint[i].op) &&
+    if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
+        is_equality(p->info->aConstraint[i].op) &&
         sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
         p->notes.binary |= (uint64_t)1 << p->argc;
     pass_operand(p, i);

@@ -270,7 +270,7 @@ struct vtabi_filter {
     int column;             /* declared index */
     char op;                /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
     bool always, never;     /* for values that are not NULL */
-    bool ignored; /* with this operand, the term is left to SQLite */
+    bool ignored;           /* with this operand, the term is left to SQLite */
     struct base_buf values; /* operands, one after the other */
     struct base_slice *operands;
     size_t operand_count;

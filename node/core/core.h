@@ -344,7 +344,7 @@ struct nodei_txn {
     size_t mark_count, mark_cap;
     struct lsm_overlay *overlay; /* NULL until something is read inside */
     size_t overlay_upto;         /* bytes of buf that it holds */
-    /* Offsets in buf of the inserts that require their row to be absent (insert_if_absent.c). */
+    /* Offsets in buf of the inserts that require their row to be absent (node_insert_if_absent). */
     size_t *guards;
     size_t guard_count, guard_cap;
     int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
