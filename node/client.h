@@ -192,8 +192,8 @@ void node_txn_savepoint_release(struct node_session *session, int level);
 /* Undo to the state at savepoint `level` (never announced: to the latest announced below it, or
  * all). The savepoint stays. */
 void node_txn_rollback_to(struct node_session *session, int level);
-/* Serializable reads. The session records what it reads from transactional tables, and validates the
- * record with each further read and at commit. These return CONFLICT if a row has changed.
+/* Serializable reads. The session records what it reads from transactional tables, and validates
+ * the record with each further read and at commit. These return CONFLICT if a row has changed.
  *
  * `prepare` is called, on the caller's thread, before every access to a transactional table by any
  * route. It should call the next two functions as needed. Its error refuses the access. */

@@ -362,8 +362,9 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
  * when the store or the cluster is not available.
  *
  * Invariants:
- *  1. A table counts as the shadow table only if its CREATE statement is the one that vtabi_shadow_create
- *     writes. Any other object of that name is the user's and is never read, changed or dropped.
+ *  1. A table counts as the shadow table only if its CREATE statement is the one that
+ *     vtabi_shadow_create writes. Any other object of that name is the user's and is never read,
+ *     changed or dropped.
  *  2. The module has no xShadowName. That method sees only the suffix, so SQLite would also treat a
  *     user's NAME_columns beside a table in the definition form as ours and, in defensive mode,
  *     refuse to create or write it. The rows are therefore untrusted: they are validated here, and

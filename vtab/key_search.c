@@ -6,7 +6,8 @@
  *  - With IN (SELECT x COLLATE NOCASE), SQLite uses a collation that it does not report.
  *
  * The search reads the column's values once per statement and scope. The candidates then serve as
- * an IN list, and SQLite tests the original term on each row, so too many candidates are harmless. */
+ * an IN list, and SQLite tests the original term on each row, so too many candidates are
+ * harmless. */
 #include "vtab/vtab_private.h"
 
 #include <math.h>

@@ -167,7 +167,8 @@ static bool compares_by_type(const struct planner *p, int i)
     return has_collation_of_row_value(p, i, collation);
 }
 
-/* Returns true if the cursor evaluates constraint i exactly, whatever its operand turns out to be. */
+/* Returns true if the cursor evaluates constraint i exactly, whatever its operand turns out to
+ * be. */
 static bool is_exact(const struct planner *p, int i)
 {
     const struct base_column *column = constrained_column(p, i);

@@ -39,8 +39,9 @@ struct lsmi_log_sink {
 BASE_MUST int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                               struct base_err *err);
 
-/* Calls `apply` for the groups that another process has appended to a read-only log since the replay
- * or the previous call. Returns STALE if a group that was applied earlier has been cancelled. */
+/* Calls `apply` for the groups that another process has appended to a read-only log since the
+ * replay or the previous call. Returns STALE if a group that was applied earlier has been
+ * cancelled. */
 BASE_MUST int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                                 struct base_err *err);
 /* Append one group with one write. *position is where it begins. IO (and the log has stopped),

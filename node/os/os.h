@@ -66,8 +66,9 @@ BASE_MUST int nodei_dirlock_acquire(const char *dir, bool far, int *fd, struct b
 BASE_MUST int nodei_dirlock_test(const char *dir, bool *is_locked, struct base_err *err);
 /* Returns the process id that the lock file names, or 0. It is a hint and may be out of date. */
 long nodei_dirlock_get_holder(const char *dir);
-/* Announces that a daemon is waiting for the lock, by a shared lock on the directory itself. Returns
- * a descriptor to close when the wait is over, or -1 if the file system does not support this. */
+/* Announces that a daemon is waiting for the lock, by a shared lock on the directory itself.
+ * Returns a descriptor to close when the wait is over, or -1 if the file system does not support
+ * this. */
 int nodei_dirlock_announce_daemon(const char *dir);
 bool nodei_dirlock_is_daemon_waiting(const char *dir);
 /* Does the directory's file system belong to another kernel (9P, virtiofs, NFS …)? Locks may not be

@@ -10,8 +10,9 @@
  *     not known (NODE_READS_UNKNOWN_START), the record is discarded instead.
  *  3. A read is recorded as it would be sent to a replica, without filters and column selection.
  *     Rows that the statement did not return may therefore cause a conflict.
- *  4. A scan cannot be part of an atomic round, so only an autocommit statement may scan. Its commit
- *     records the partitions that it writes, repeats the scan, and then validates the record. */
+ *  4. A scan cannot be part of an atomic round, so only an autocommit statement may scan. Its
+ *     commit records the partitions that it writes, repeats the scan, and then validates the
+ *     record. */
 #include <unistd.h>
 
 #include "base/checksum.h"

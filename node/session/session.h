@@ -86,8 +86,8 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct base_trans
  * instead of the backend. Returns the error of the owner's callback. */
 BASE_MUST int nodei_prepare_access(struct node_session *session, const struct base_table *table,
                                    bool writes, bool *is_checked, struct base_err *err);
-/* Returns INVALID if `operation`, which cannot be validated, would read a transactional table inside
- * an explicit transaction. `table` is NULL if it is known to be transactional. */
+/* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
+ * inside an explicit transaction. `table` is NULL if it is known to be transactional. */
 BASE_MUST int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
                                      const char *operation, struct base_err *err);
 /* All that was read before still holds, and here is more; the transaction's writes are merged in.

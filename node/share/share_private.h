@@ -63,8 +63,8 @@ BASE_MUST int nodei_answer(struct nodei_answerer *a, struct base_slice question,
 BASE_MUST int nodei_answer_locally(struct node *node, const struct base_slice *parts, size_t count,
                                    struct base_buf *answer, struct base_err *err);
 
-/* The secondary instance of a reader (secondary.c). All but _free are thread-safe. `reader` supplies
- * the directory and the settings, and must outlive the instance. */
+/* The secondary instance of a reader (secondary.c). All but _free are thread-safe. `reader`
+ * supplies the directory and the settings, and must outlive the instance. */
 struct nodei_secondary;
 struct nodei_secondary *nodei_secondary_new(void); /* not loaded; NULL if out of memory */
 void nodei_secondary_free(struct nodei_secondary *s);

@@ -23,8 +23,8 @@ void vtabi_marker_set(struct vtabi_marker *marker, sqlite3 *db);
 /* Returns true if the transaction in which the marker was set has ended, or if it was never set.
  * The result true is certain. The result false is certain only if the marker is exact. */
 bool vtabi_marker_has_ended(const struct vtabi_marker *marker, sqlite3 *db);
-/* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These lock every
- * attached database, so two such transactions in a row look the same to the marker. */
+/* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These lock
+ * every attached database, so two such transactions in a row look the same to the marker. */
 bool vtabi_marker_is_ambiguous(sqlite3 *db);
 
 #endif
