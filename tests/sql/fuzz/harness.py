@@ -13,7 +13,7 @@ REFUSAL = re.compile("|".join([
     "allow_filtering",  # The plan needs a scan that the statement does not permit.
     "only by partition key",  # A scan of a transactional table inside a transaction.
     "several keys equal the number",  # A text key is compared with a number, and the plan expects one partition.
-    "collations of a row-value IN",
+    "SQLite does not tell a virtual table",  # It hides the collation of some comparisons.
     "run it again",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
 ]))
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
