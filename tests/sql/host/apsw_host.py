@@ -16,7 +16,7 @@ INNOCUOUS = ["ringlet_version()", "ringlet_uuid()", "ringlet_timeuuid()"]
 DIRECT_ONLY = ["ringlet_cql('SELECT * FROM lab.t')", "ringlet_source('script.cql')", "ringlet_consistency('ONE')",
                "ringlet_batch('logged')", "ringlet_token('lab.t', 1)", "ringlet_endpoints('lab.t', 1)",
                "ringlet_nodetool('flush')", "ringlet_import('lab')", "ringlet_close()", "ringlet_open('app.db-ringlet')",
-               "ringlet_connect('http://127.0.0.1', 'nonsense')"]
+               "ringlet_join_prefetch()", "ringlet_connect('http://127.0.0.1', 'nonsense')"]
 LISTINGS = ["ringlet_tables", "ringlet_metrics", "ringlet_status", "ringlet_ring", "ringlet_peers"]
 DIRECT_ONLY_MODULES = ["ringlet_query('SELECT * FROM lab.t')", "ringlet_scan('lab.t')"]
 
@@ -55,7 +55,7 @@ class Default(unittest.TestCase):
     def test_every_function_and_module_is_covered(self):
         self.db.authorizer = None
         for pragma, calls in ("function_list", INNOCUOUS + DIRECT_ONLY), (
-                "module_list", LISTINGS + DIRECT_ONLY_MODULES + ["ringlet"]):
+                "module_list", LISTINGS + DIRECT_ONLY_MODULES + ["ringlet", "ringlet_enlist"]):
             public = {row[0] for row in self.rows("PRAGMA " + pragma) if row[0].startswith("ringlet")}
             self.assertEqual(public, names(calls))
 
@@ -68,6 +68,13 @@ class Default(unittest.TestCase):
     def test_modules(self):
         for module in LISTINGS + DIRECT_ONLY_MODULES:
             self.rows("SELECT * FROM " + module)
+
+    def test_reading_transaction_enlists(self):
+        """A read of a transactional table inside BEGIN uses the internal module ringlet_enlist."""
+        self.rows("SELECT ringlet_cql(?)", "CREATE TABLE lab.x (id int PRIMARY KEY) WITH transactional_mode = 'full'")
+        self.rows("CREATE VIRTUAL TABLE x USING ringlet(lab.x)")
+        self.rows("INSERT INTO x VALUES (1)")
+        self.assertEqual(self.rows("BEGIN; SELECT id FROM x WHERE id = 1; COMMIT"), [(1,)])
 
     def test_json_results_keep_their_subtype(self):
         for value in ("ringlet_cql('SELECT id FROM lab.t')", "ringlet_endpoints('lab.t', 1)",
