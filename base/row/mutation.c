@@ -214,54 +214,118 @@ bool base_mutation_times(const struct base_mutation *m, int64_t *oldest, int64_t
     return read;
 }
 
-/* A row's other timestamps are differences to its first. */
-static int move_row(struct base_slice row, uint64_t by, struct base_arena *arena,
-                    struct base_slice *out)
+/* Raising timestamps. A first pass over the mutation collects them, and a second replaces them. */
+
+struct raise {
+    int64_t floor_us;
+    struct base_buf times; /* int64_t; in the second pass ascending and distinct */
+    bool is_collecting;
+    int rc;
+};
+
+static int compare_times(const void *a, const void *b)
 {
+    const int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static int64_t raise_time(struct raise *r, int64_t ts)
+{
+    if (ts == BASE_TS_NONE)
+        return ts;
+    if (r->is_collecting) {
+        r->rc = r->rc == BASE_OK ? base_buf_put(&r->times, &ts, sizeof ts) : r->rc;
+        return ts;
+    }
+    const int64_t *times = (const int64_t *)(const void *)r->times.data;
+    const int64_t *found = bsearch(&ts, times, r->times.len / sizeof ts, sizeof ts, compare_times);
+    int64_t least;
+    BASE_ASSERT(found);
+    if (__builtin_add_overflow(r->floor_us, found - times + 1, &least))
+        return INT64_MAX;
+    return ts > least ? ts : least;
+}
+
+static int raise_row(struct raise *r, struct base_slice row, struct base_arena *arena,
+                     struct base_slice *out)
+{
+    struct base_row_builder builder;
+    struct base_row head;
+    struct base_cell cell;
+    struct base_buf copy;
+    int n = 0;
     if (row.len == 0)
         return BASE_OK;
-    if (row.len < BASE_ROW_HEAD_LEN)
+    if (!base_row_decode(row, &head))
         return BASE_E_CORRUPT;
-    uint8_t *copy = base_arena_alloc(arena, row.len);
-    if (!copy)
-        return BASE_E_NOMEM;
-    memcpy(copy, row.data, row.len);
-    base_put_le64(copy + 1, base_get_le64(copy + 1) + by);
-    *out = base_slice(copy, row.len);
-    return BASE_OK;
+    base_buf_init_in_arena(&copy, arena, SIZE_MAX / 2);
+    head.deletion.ts = raise_time(r, head.deletion.ts);
+    int rc = base_row_begin(&builder, &copy, raise_time(r, head.row_ts));
+    if (rc == BASE_OK && head.flags & BASE_ROW_LIVENESS)
+        rc = base_row_put_liveness(&builder, head.ttl, head.expires_s);
+    if (rc == BASE_OK && !base_deletion_is_none(head.deletion))
+        rc = base_row_put_deletion(&builder, head.deletion);
+    if (rc == BASE_OK && head.originals.len)
+        rc = base_row_put_originals(&builder, head.originals);
+    struct base_cells it = base_cells_begin(&head);
+    while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0) {
+        cell.ts = raise_time(r, cell.ts);
+        rc = base_row_put_cell(&builder, &cell);
+    }
+    if (rc == BASE_OK)
+        base_row_end(&builder);
+    *out = base_buf_view(&copy);
+    return n < 0 ? BASE_E_CORRUPT : rc;
 }
 
-static void move_deletion(struct base_deletion *deletion, uint64_t by)
-{
-    if (!base_deletion_is_none(*deletion))
-        deletion->ts = (int64_t)((uint64_t)deletion->ts + by);
-}
-
-int base_mutation_put_later(struct base_buf *out, const struct base_mutation *m, uint64_t by,
-                            struct base_arena *arena)
+/* Makes one pass. The second appends the result to `out`. */
+static int raise_mutation(struct raise *r, const struct base_mutation *m, struct base_arena *arena,
+                          struct base_buf *out)
 {
     struct base_reader in_ranges = m->ranges, in_rows = m->rows;
     struct base_range_deletion *ranges =
         base_arena_alloc(arena, (m->range_count + 1) * sizeof *ranges);
     struct base_mutation_row_part *rows =
         base_arena_alloc(arena, (m->row_count + 1) * sizeof *rows);
-    struct base_deletion deletion = m->deletion;
+    const struct base_deletion deletion = {raise_time(r, m->deletion.ts), m->deletion.local_s};
     struct base_slice static_row = {0};
-    int rc = ranges && rows ? move_row(m->static_row, by, arena, &static_row) : BASE_E_NOMEM;
-    move_deletion(&deletion, by);
+    int rc = ranges && rows ? raise_row(r, m->static_row, arena, &static_row) : BASE_E_NOMEM;
     for (uint64_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
-        rc = base_mutation_range(&in_ranges, &ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
-        move_deletion(&ranges[i].deletion, by);
+        if (!base_mutation_range(&in_ranges, &ranges[i]))
+            return BASE_E_CORRUPT;
+        ranges[i].deletion.ts = raise_time(r, ranges[i].deletion.ts);
     }
     for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
         struct base_slice row;
-        rc = base_mutation_row(&in_rows, &rows[i].ckey, &row) ? BASE_OK : BASE_E_CORRUPT;
-        if (rc == BASE_OK)
-            rc = move_row(row, by, arena, &rows[i].row);
+        if (!base_mutation_row(&in_rows, &rows[i].ckey, &row) || row.len == 0)
+            return BASE_E_CORRUPT;
+        rc = raise_row(r, row, arena, &rows[i].row);
     }
-    return rc == BASE_OK ? base_mutation_put(out, m->table_id, m->pkey, deletion, static_row,
-                                             ranges, m->range_count, rows, m->row_count)
-                         : rc;
+    if (rc != BASE_OK || r->is_collecting)
+        return rc != BASE_OK ? rc : r->rc;
+    return base_mutation_put(out, m->table_id, m->pkey, deletion, static_row, ranges,
+                             m->range_count, rows, m->row_count);
+}
+
+int base_mutation_put_after(struct base_buf *out, const struct base_mutation *m, int64_t floor_us,
+                            struct base_arena *arena)
+{
+    struct raise r = {.floor_us = floor_us, .is_collecting = true};
+    base_buf_init(&r.times, SIZE_MAX / 2);
+    int rc = raise_mutation(&r, m, arena, NULL);
+    int64_t *times = (int64_t *)(void *)r.times.data;
+    size_t count = r.times.len / sizeof *times, distinct = 0;
+    if (count > 1)
+        qsort(times, count, sizeof *times, compare_times);
+    for (size_t i = 0; i < count; i++)
+        if (distinct == 0 || times[distinct - 1] != times[i])
+            times[distinct++] = times[i];
+    r.times.len = distinct * sizeof *times;
+    r.is_collecting = false;
+    if (rc == BASE_OK)
+        rc = raise_mutation(&r, m, arena, out);
+    base_buf_fini(&r.times);
+    return rc;
 }
 
 /* Several into one. */

@@ -238,8 +238,10 @@ static int put_unguarded(struct node_session *session, const struct base_mutatio
     if (!base_mutation_times(m, &oldest, &newest))
         return BASE_E_CORRUPT;
     const bool follows = newest > session->txn.guarded_since_us && newest < now_us;
+    /* It has one timestamp, or two if it replaces a row or a collection. The newest becomes now. */
+    const int64_t floor_us = follows ? now_us - 1 - (oldest < newest) : BASE_TS_NONE;
     base_arena_reset(arena);
-    return base_mutation_put_later(out, m, follows ? (uint64_t)(now_us - newest) : 0, arena);
+    return base_mutation_put_after(out, m, floor_us, arena);
 }
 
 static int collect_unguarded(struct node_session *session, const struct base_write *what,

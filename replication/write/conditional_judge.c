@@ -87,11 +87,10 @@ int repli_mutation_later(struct base_slice mutation, int64_t newest_us, struct b
     *out = mutation;
     if (!base_mutation_decode(&in, &m) || !base_mutation_times(&m, &oldest, &newest))
         return BASE_E_CORRUPT;
-    const uint64_t by = (uint64_t)newest_us - (uint64_t)oldest + 1;
-    if (oldest > newest_us || by > (uint64_t)INT64_MAX - (uint64_t)newest)
+    if (oldest > newest_us || newest_us == INT64_MAX)
         return BASE_OK;
     base_buf_init_in_arena(&later, arena, SIZE_MAX / 2);
-    int rc = base_mutation_put_later(&later, &m, by, arena);
+    int rc = base_mutation_put_after(&later, &m, newest_us, arena);
     *out = base_buf_view(&later);
     return rc;
 }
