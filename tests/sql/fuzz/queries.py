@@ -45,6 +45,13 @@ class Source:
     def list_columns(self, columns):
         return names(columns, self.prefix)
 
+    def sort_term(self, column):
+        """Returns an ORDER BY term that the reference cannot optimize away.
+
+        SQLite drops a term whose column is compared with = although, with numeric affinity, '1' and '01' both match.
+        """
+        return reference_only("+") + self.prefix + column.name
+
 
 class QueryBuilder:
     """Builds the template of one statement.
@@ -266,12 +273,12 @@ class QueryBuilder:
         columns = table.clustering if source.single_partition and table.clustering and chance < 0.8 else table.key
         reverse = self.random() < 0.4
         if self.random() < 0.75:
-            terms = [source.prefix + column.name + " DESC" * (column.descending != reverse) for column in columns]
+            terms = [source.sort_term(column) + " DESC" * (column.descending != reverse) for column in columns]
         else:
-            terms = [source.prefix + column.name + self.pick(["", " DESC"]) for column in columns]
+            terms = [source.sort_term(column) + self.pick(["", " DESC"]) for column in columns]
         if self.random() < 0.2:
             modifier = self.pick(["", "", " DESC", " COLLATE NOCASE", " NULLS LAST"])
-            terms.insert(0, source.prefix + self.pick(table.columns).name + modifier)
+            terms.insert(0, source.sort_term(self.pick(table.columns)) + modifier)
         return ", ".join(terms)
 
     def limit(self):
@@ -348,7 +355,7 @@ class QueryBuilder:
             return ROWS, f"SELECT traced({scope[-1].prefix}{scope[-1].table.key[0].name}), {columns} {rest}"
         if chance < 0.3 or len(scope) > 2 and chance < 0.7:
             return ROWS, f"SELECT count(*), count({scope[-1].prefix}{self.pick(scope[-1].table.columns).name}) {rest}"
-        order = ", ".join(source.list_columns(source.table.key) for source in scope)
+        order = ", ".join(source.sort_term(column) for source in scope for column in source.table.key)
         return self.finish(f"SELECT {columns} {rest}", order)
 
     def select_compound(self):
