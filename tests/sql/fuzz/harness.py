@@ -97,6 +97,8 @@ class Harness:
         self.ringlet = Database(driver, os.path.join(self.directory, "app.db"), self.prepare_ringlet)
         self.reference = Database(driver, os.path.join(self.directory, "reference.db"), self.prepare_reference)
         self.last_step_failed = self.is_disconnected = False
+        # An INSERT into a local table sets last_insert_rowid() even if Ringlet then refuses a statement of its trigger.
+        self.rowids_after_refusal = {}
         backend.begin_history(self.ringlet.path)
 
     def __enter__(self):
@@ -170,6 +172,7 @@ class Harness:
         self.last_step_failed = error is not None
         if error and step.kind != CONTENTS and REFUSAL.search(error):
             statistics["refused"] += 1
+            self.rowids_after_refusal[index] = [counts[1] for counts in self.read_counts(index)]
             return
         expected, expected_error = self.reference.execute(index, step.reference, step.parameters)
         if (error is None) != (expected_error is None):
@@ -183,14 +186,18 @@ class Harness:
         elif step.kind in QUERIES:
             self.compare_rows(step.kind, actual[0], expected)
 
+    def read_counts(self, index):
+        return [database.connect(index).execute("SELECT changes(), last_insert_rowid()").fetchall()[0]
+                for database in (self.ringlet, self.reference)]
+
     def compare_counts(self, index):
-        actual, expected = (database.connections[index].execute("SELECT changes(), last_insert_rowid()").fetchall()[0]
-                            for database in (self.ringlet, self.reference))
+        (changes, rowid), (expected_changes, expected_rowid) = self.read_counts(index)
         self.statistics["writes"] += 1
-        self.statistics["writes without effect"] += expected[0] == 0
-        for aspect, left, right in zip(("changes()", "last_insert_rowid()"), actual, expected):
-            if left != right:
-                raise Difference(aspect, left, right)
+        self.statistics["writes without effect"] += expected_changes == 0
+        if changes != expected_changes:
+            raise Difference("changes()", changes, expected_changes)
+        if rowid != expected_rowid and [rowid, expected_rowid] != self.rowids_after_refusal.get(index):
+            raise Difference("last_insert_rowid()", rowid, expected_rowid)
 
     def compare_rows(self, kind, rows, results):
         if kind != CONTENTS:

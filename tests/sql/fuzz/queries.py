@@ -17,12 +17,13 @@ SMALL_INTEGERS = ("tinyint", "smallint", "int", "counter")
 
 
 def is_comparable(left, right):
-    """Returns whether a comparison of two columns of different types has one meaning.
-
-    Ringlet reads a number as a decimal or varint, but SQLite does not convert a number from a column without affinity.
-    """
-    is_ambiguous = any(a.has_collation and b.declaration in ("", "BLOB") for a, b in ((left, right), (right, left)))
-    return left.type.family == right.type.family and not is_ambiguous
+    """Returns whether a comparison of two columns of different types has the same result in every plan."""
+    for column, other in (left, right), (right, left):
+        if column.has_collation and other.declaration in ("", "BLOB"):
+            return False  # Ringlet reads a number as a decimal, but SQLite does not convert it without an affinity.
+        if column.type.name == "decimal" and column.in_partition_key:
+            return False  # The decimals 2 and 2.0 are equal, but they are different partitions.
+    return left.type.family == right.type.family
 
 
 def hide_from_planner(term):
@@ -95,19 +96,19 @@ class QueryBuilder:
         self.parameters[name] = draw
         return ":" + name
 
-    def draw_operand(self, column, stray_rate):
+    def draw_operand(self, column, outlier_rate):
         value, chance = self.pick(column.values), self.random()
-        if chance < stray_rate:
-            return self.pick(column.type.strays + column.type.values[-3:] + [None])
-        if chance < stray_rate + 0.15:
+        if chance < outlier_rate:
+            return self.pick(column.type.outliers + column.type.values[-3:] + [None])
+        if chance < outlier_rate + 0.15:
             return self.pick(column.type.spellings.get(value) or [value])
         return value
 
-    def operand(self, column, stray_rate=0.12):
-        return self.emit(lambda: self.draw_operand(column, stray_rate))
+    def operand(self, column, outlier_rate=0.12):
+        return self.emit(lambda: self.draw_operand(column, outlier_rate))
 
-    def operands(self, columns, stray_rate=0.04):
-        return ", ".join([self.operand(column, stray_rate) for column in columns])
+    def operands(self, columns, outlier_rate=0.04):
+        return ", ".join([self.operand(column, outlier_rate) for column in columns])
 
     def find_column(self, column, scope, same_type):
         """Returns a column in `scope` that can be compared with `column` and a reference to it, or two Nones."""

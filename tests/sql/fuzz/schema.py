@@ -16,7 +16,7 @@ class Column:
     def __init__(self, name, type_, values, declaration=None):
         self.name, self.type, self.values, self.declaration = name, type_, values, declaration
         self.has_collation = type_.order is not None and declaration is None
-        self.descending = self.indexed = self.static = False
+        self.descending = self.indexed = self.static = self.in_partition_key = False
 
 
 class Table:
@@ -27,6 +27,8 @@ class Table:
         self.columns = self.key + regular
         self.is_ringlet = kind not in (LOCAL, VIEW)
         self.is_imported = False
+        for column in partition:
+            column.in_partition_key = True
 
 
 def names(columns, prefix=""):

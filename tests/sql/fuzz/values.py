@@ -41,15 +41,15 @@ class Type:
     values     Canonical values, as Ringlet returns them. No two of them compare equal.
     spellings  Other forms of those values. Ringlet accepts them in writes, and they also serve as operands.
     aliases    Forms that Ringlet accepts in writes, but that SQLite can never consider equal to the value.
-    strays     Operands that are not values of the type, mostly of another storage class. Writing one may fail.
+    outliers   Operands that are not values of the type, mostly of another storage class. Writing one may fail.
     parse      Maps an SQL value to a Python value or raises ValueError; `show` maps that to the canonical value.
     order      Maps text to a sort key, for the types that are TEXT in SQL but do not sort as text.
     family     Columns are compared with each other only within a family.
     """
 
-    def __init__(self, name, affinity, values, parse, show=None, *, spellings=(), aliases=(), strays=(), order=None,
+    def __init__(self, name, affinity, values, parse, show=None, *, spellings=(), aliases=(), outliers=(), order=None,
                  family=None, can_be_key=True):
-        self.name, self.affinity, self.values, self.strays = name, affinity, values, list(strays)
+        self.name, self.affinity, self.values, self.outliers = name, affinity, values, list(outliers)
         self.parse, self.show, self.order = parse, show or (lambda parsed: parsed), order
         self.family, self.can_be_key = family or name, can_be_key
         self.identifier = re.sub(r"\W+", "_", name).strip("_")
@@ -57,7 +57,7 @@ class Type:
         self.sort_key = functools.lru_cache(4096)(self._sort_key)
         self.spellings = self._group_by_value(spellings)
         self.aliases = self._group_by_value(aliases)
-        self.can_be_empty = EMPTY in map(self.convert, self.strays)
+        self.can_be_empty = EMPTY in map(self.convert, self.outliers)
 
     def _group_by_value(self, forms):
         return {value: [form for form in forms if self.convert(form) == value] for value in self.values}
@@ -203,21 +203,21 @@ def integer_type(name, bits):
     low, high = -2**(bits - 1), 2**(bits - 1) - 1
     return Type(name, "INTEGER", [1, 2, 3, 10, 0, -1, 9, 100, low, high], lambda value: parse_integer(value, low, high),
                 spellings=["1", "2", "01", "1.0", 1.0, 2.0, 3.0, "3", " 3", "10", "1e1", "0", "-1", "9", 100.0],
-                strays=[1.5, 2.5, -0.5, "2.5", "abc", "", b"1", 2**40, -2**40, 1e30, -1e30], family="number")
+                outliers=[1.5, 2.5, -0.5, "2.5", "abc", "", b"1", 2**40, -2**40, 1e30, -1e30], family="number")
 
 
 def floating_type(name, show):
     return Type(name, "REAL", [1.0, 2.0, 1.5, 10.0, 0.0, -1.0, 2.5, -0.25, 1024.0, "NaN", "Infinity"],
                 parse_double, show,
                 spellings=[1, 2, "1", "2.0", "1.5", "1.50", 10, "1e1", 0, -1, "2.5"],
-                strays=[0.1, 1.75, 16777217, "abc", "", b"1"], family="number")
+                outliers=[0.1, 1.75, 16777217, "abc", "", b"1"], family="number")
 
 
 def listed_type(name, values, aliases=None, empty=None, can_be_key=False):
     """Returns a type whose conversion is a lookup table. `empty` is the spelling that reads back as NULL."""
     table = {**{value: value for value in values}, **(aliases or {}), **({empty: EMPTY} if empty else {})}
     return Type(name, "TEXT", values, table.__getitem__, aliases=list(aliases or ()),
-                strays=["abc", b"1"] + [empty] * 3 * bool(empty), can_be_key=can_be_key)
+                outliers=["abc", b"1"] + [empty] * 3 * bool(empty), can_be_key=can_be_key)
 
 
 UUIDS = ["00000002-0000-1000-8000-00000000000a", "00000001-0001-1000-8000-00000000000a",
@@ -226,12 +226,12 @@ UUIDS = ["00000002-0000-1000-8000-00000000000a", "00000001-0001-1000-8000-000000
          "00000000-0000-4000-8000-00000000000b", "f0000000-0000-4000-8000-00000000000c"]
 UUID_FORMS = dict(spellings=[text.upper() for text in UUIDS], aliases=[parse_uuid(text) for text in UUIDS])
 TEXTS = ["a", "A", "1", "ab", "01", "b", "2", "a ", "10", "1.0", "B", "", "a%", "it's"]
-TEXT_FORMS = dict(spellings=[1, 2, 10, 1.0], strays=[b"a", 1.5, "aa", "é", "Ab"], family="number")
+TEXT_FORMS = dict(spellings=[1, 2, 10, 1.0], outliers=[b"a", 1.5, "aa", "é", "Ab"], family="number")
 PLACES = ['{"room": "a", "floor": 1}', '{"room": "b", "floor": null}', '{"room": null, "floor": 2}']
 
 INT = integer_type("int", 32)
 TEXT = Type("text", "TEXT", TEXTS + ["é", "日本"], parse_text, **TEXT_FORMS)
-COUNTER = Type("counter", "INTEGER", [1, 2, 3, 10, -1, -7], parse_integer, strays=[1.5, "abc"], family="number")
+COUNTER = Type("counter", "INTEGER", [1, 2, 3, 10, -1, -7], parse_integer, outliers=[1.5, "abc"], family="number")
 TYPES = [
     INT,
     TEXT,
@@ -242,34 +242,34 @@ TYPES = [
     floating_type("double", None),
     Type("ascii", "TEXT", TEXTS, parse_ascii, **TEXT_FORMS),
     Type("varint", "TEXT", ["1", "2", "10", "9", "-1", "0", "100", "-20", "123456789012345678901234567890"],
-         parse_integer, str, spellings=[1, 2, 10, 9, -1, 0, "01", "+2", "1e1", 9.0], strays=[5, "abc", b"1", 1.5],
+         parse_integer, str, spellings=[1, 2, 10, 9, -1, 0, "01", "+2", "1e1", 9.0], outliers=[5, "abc", b"1", 1.5],
          order=parse_decimal, family="number"),
     Type("decimal", "TEXT", ["1", "2", "10", "9.5", "1.5", "-1", "0.001", "100", "-20.25", "0.10000000000000000001"],
-         parse_decimal, str, spellings=[1, 2, 10, 9.5, 1.5, -1, "01", "+2", 100], strays=[5, 2.5, "abc", b"1"],
+         parse_decimal, str, spellings=[1, 2, 10, 9.5, 1.5, -1, "01", "+2", 100], outliers=[5, 2.5, "abc", b"1"],
          order=parse_decimal, family="number"),
     Type("boolean", "INTEGER", [0, 1], parse_boolean, spellings=["0", "1", 1.0], aliases=["true", "false", "TRUE"],
-         strays=[2, -1, 0.5, "abc", b"1"], family="number"),
+         outliers=[2, -1, 0.5, "abc", b"1"], family="number"),
     Type("blob", "BLOB", [b"\0", b"a", b"\xff", b"\0\0", b"1", b"", b"\x7f", b"\x80", b"\xff\0"], parse_blob,
-         aliases=["0x00", "0x61", "0xff"], strays=["a", 1, 1.5, b"b"]),
+         aliases=["0x00", "0x61", "0xff"], outliers=["a", 1, 1.5, b"b"]),
     Type("timestamp", "TEXT",
          ["2026-01-01T00:00:00.000Z", "2026-01-02T00:00:00.000Z", "2026-01-01T00:00:00.001Z",
           "1970-01-01T00:00:00.000Z", "1969-12-31T23:59:59.999Z", "2026-01-01T10:30:00.000Z"],
          parse_timestamp, show_timestamp,
          spellings=["2026-01-01", "2026-01-02", 1767225600000, 1767225600001, "2026-01-01T01:00:00+01:00", 0, -1,
                     "2026-01-01 10:30:00", "2026-01-01T05:30:00-05:00"],
-         strays=["2025-06-01", 5, "abc", b"1"], order=parse_timestamp),
+         outliers=["2025-06-01", 5, "abc", b"1"], order=parse_timestamp),
     Type("date", "TEXT", ["2026-01-01", "2026-01-02", "1970-01-01", "1969-12-31", "2024-02-29", "2026-10-01"],
          parse_date, show_date, spellings=[DAY_OF_EPOCH, DAY_OF_EPOCH - 1, DAY_OF_EPOCH + 20454],
-         strays=["2025-06-01", "abc", b"1"], order=parse_date),
+         outliers=["2025-06-01", "abc", b"1"], order=parse_date),
     Type("time", "TEXT", ["00:00:00.000000000", "01:02:03.000000000", "01:02:03.500000000", "10:00:00.000000000",
                           "23:59:59.999999999", "00:00:00.000000009"],
          parse_time, show_time, spellings=["00:00:00", "01:02:03", "01:02:03.5", "10:00:00", 0, 9],
-         strays=["05:00:00", "abc", b"1"], order=parse_time),
-    Type("uuid", "TEXT", UUIDS, parse_uuid, show_uuid, strays=["abc", 5, b"1"], order=order_uuid, **UUID_FORMS),
-    Type("timeuuid", "TEXT", UUIDS[:6], parse_timeuuid, show_uuid, strays=["abc", 5, b"1", UUIDS[6]],
+         outliers=["05:00:00", "abc", b"1"], order=parse_time),
+    Type("uuid", "TEXT", UUIDS, parse_uuid, show_uuid, outliers=["abc", 5, b"1"], order=order_uuid, **UUID_FORMS),
+    Type("timeuuid", "TEXT", UUIDS[:6], parse_timeuuid, show_uuid, outliers=["abc", 5, b"1", UUIDS[6]],
          order=order_timeuuid, **UUID_FORMS),
     Type("inet", "TEXT", ["10.0.0.9", "10.0.0.10", "9.1.1.1", "192.168.0.1", "::1", "2001:db8::1"], parse_inet, str,
-         spellings=["0:0:0:0:0:0:0:1", "2001:DB8::1"], strays=["10.0.0.5", "abc", b"1"],
+         spellings=["0:0:0:0:0:0:0:1", "2001:DB8::1"], outliers=["10.0.0.5", "abc", b"1"],
          order=lambda text: parse_inet(text).packed),
     listed_type("duration", ["1h30m", "1mo2d3h", "2d", "10s", "-1h"], {"90m": "1h30m"}),
     listed_type("list<int>", ["[1]", "[2, 1]", "[1, 1, 10]", "[9]"], {"[2,1]": "[2, 1]"}, empty="[]"),

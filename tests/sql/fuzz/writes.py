@@ -31,22 +31,22 @@ class WriteBuilder(QueryBuilder):
 
     trigger_row = None  # In the body of a trigger, the Source for `new` or `old`.
 
-    def draw_value(self, table, column, stray_rate):
+    def draw_value(self, table, column, outlier_rate):
         value, chance = self.pick(column.values), self.random()
-        if chance < stray_rate:
+        if chance < outlier_rate:
             # Ringlet gives a NULL clustering key a meaning of its own in a table with static columns.
-            return self.pick(column.type.strays + [None] * 3 * (table.kind in (PLAIN, TRANSACTIONAL)))
+            return self.pick(column.type.outliers + [None] * 3 * (table.kind in (PLAIN, TRANSACTIONAL)))
         if chance < 0.2:
             return self.pick(column.type.spellings.get(value, []) + column.type.aliases.get(value, []) or [value])
         if chance > 0.85 and column in table.regular and table.kind != COUNTERS:
-            return self.pick(column.type.strays[2:] + [None]) if column.type.can_be_empty else None
+            return self.pick(column.type.outliers[2:] + [None]) if column.type.can_be_empty else None
         return value
 
-    def value(self, table, column, stray_rate=0.0):
+    def value(self, table, column, outlier_rate=0.0):
         if self.trigger_row and self.random() < 0.7:
             if partner := self.find_partner(column, [self.trigger_row], same_type=True):
                 return convert(column, partner)
-        return convert(column, self.emit(lambda: self.draw_value(table, column, stray_rate)))
+        return convert(column, self.emit(lambda: self.draw_value(table, column, outlier_rate)))
 
     def target(self, table):
         return Source(table, table.name)  # A trigger cannot give its target an alias.
