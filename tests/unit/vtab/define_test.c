@@ -104,7 +104,7 @@ END_TEST
 
 START_TEST(test_plan_encoding)
 {
-    for (unsigned bits = 0; bits < 1u << 9; bits++) {
+    for (unsigned bits = 0; bits < 1u << 8; bits++) {
         for (unsigned prefix = 0; prefix <= VTABI_PLAN_PREFIX_MAX; prefix += 89) {
             struct vtabi_plan plan =
                                   {
@@ -115,7 +115,6 @@ START_TEST(test_plan_encoding)
                                       .consistency = bits >> 5 & 1,
                                       .limit = bits >> 6 & 1,
                                       .offset = bits >> 7 & 1,
-                                      .echo = bits >> 8 & 1,
                                       .lower = (enum vtabi_bound)(prefix % 3),
                                       .upper = (enum vtabi_bound)(bits % 3),
                                       .prefix_count = prefix,
@@ -126,7 +125,7 @@ START_TEST(test_plan_encoding)
             ck_assert(
                 back.kind == plan.kind && back.reversed == plan.reversed && back.in == plan.in &&
                 back.allow == plan.allow && back.consistency == plan.consistency &&
-                back.limit == plan.limit && back.offset == plan.offset && back.echo == plan.echo &&
+                back.limit == plan.limit && back.offset == plan.offset &&
                 back.lower == plan.lower && back.upper == plan.upper &&
                 back.prefix_count == plan.prefix_count && back.filter_count == plan.filter_count);
         }
