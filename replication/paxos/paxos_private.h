@@ -298,6 +298,11 @@ void repli_line_leave(struct repl *repl, struct repli_poll *poll);
 BASE_MUST int repli_poll_rows(const struct repli_poll *poll, struct base_arena *arena, size_t read,
                               const struct base_merge_options *options, struct base_source **out,
                               struct base_err *err);
+/* Replaces *rows, a forward source of the live rows of at most one partition, with a source that
+ * returns the same rows in descending order and borrows from `arena`. The original source is always
+ * closed. On failure (NOMEM, or an error from the source), *rows is NULL. */
+BASE_MUST int repli_reverse_rows(struct base_arena *arena, struct base_source **rows,
+                                 struct base_err *err);
 /* The greatest timestamp that was shown. */
 int64_t repli_poll_newest(const struct repli_poll *poll);
 

@@ -36,6 +36,58 @@ int repli_poll_rows(const struct repli_poll *r, struct base_arena *arena, size_t
     return rc;
 }
 
+struct stacked_row {
+    const struct stacked_row *previous;
+    struct base_slice ckey, row;
+};
+
+/* Copies the remaining rows of the current partition into the arena. *top is the last of them. */
+static int stack_rows(struct base_arena *arena, struct base_source *rows,
+                      const struct stacked_row **top, struct base_err *err)
+{
+    struct base_item item;
+    int rc;
+    while ((rc = rows->ops->next(rows, &item, err)) == BASE_OK && item.kind != BASE_ITEM_END) {
+        struct stacked_row *copy = base_arena_alloc(arena, sizeof *copy);
+        if (!copy || base_arena_copy(arena, item.ckey, &copy->ckey) != BASE_OK ||
+            base_arena_copy(arena, item.row, &copy->row) != BASE_OK)
+            return base_err_no_memory(err, "a reversed read");
+        copy->previous = *top;
+        *top = copy;
+    }
+    return rc;
+}
+
+static int write_reversed_page(struct base_arena *arena, struct base_source *rows,
+                               struct base_buf *page, struct base_err *err)
+{
+    const struct stacked_row *top = NULL;
+    struct repl_page_end end = {0};
+    struct base_partition partition;
+    int rc = rows->ops->partition(rows, &partition, err);
+    if (rc == BASE_OK && partition.pkey.len)
+        rc = stack_rows(arena, rows, &top, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (partition.pkey.len)
+        rc = repl_page_put_partition(page, partition.pkey, partition.static_row);
+    for (; rc == BASE_OK && top; top = top->previous, end.rows++)
+        rc = repl_page_put_row(page, top->ckey, top->row);
+    if (rc == BASE_OK)
+        rc = repl_page_put_end(page, &end);
+    return rc == BASE_OK ? rc : base_err_no_memory(err, "a reversed read");
+}
+
+int repli_reverse_rows(struct base_arena *arena, struct base_source **rows, struct base_err *err)
+{
+    struct base_buf page;
+    base_buf_init_in_arena(&page, arena, SIZE_MAX / 2);
+    const int rc = write_reversed_page(arena, *rows, &page, err);
+    (*rows)->ops->close(*rows);
+    *rows = NULL;
+    return rc == BASE_OK ? repl_page_source(base_buf_view(&page), true, NULL, rows, err) : rc;
+}
+
 int64_t repli_poll_newest(const struct repli_poll *r)
 {
     int64_t newest = BASE_TS_NONE;

@@ -353,7 +353,8 @@ static int put_reads(struct transaction *t, const struct base_transaction *what,
     base_buf_init(&command, SIZE_MAX / 2);
     for (size_t i = 0; i < what->read_count && rc == BASE_OK; i++) {
         const struct base_transaction_read *read = &what->reads[i];
-        const struct repl_command bytes = {.cmd = *read->cmd, .limits = REPL_PAGE_LIMITS_NONE};
+        struct repl_command bytes = {.cmd = *read->cmd, .limits = REPL_PAGE_LIMITS_NONE};
+        bytes.cmd.reversed = false; /* Acceptors only read forward. See show_rows(). */
         if (!base_uuid_equal(read->table->id, part->poll.table_id) ||
             !base_slice_equal(read->cmd->pkey, part->poll.pkey))
             continue;
@@ -392,6 +393,8 @@ static int show_rows(struct repl *repl, struct transaction *t, struct base_trans
         for (size_t k = 0; k < i; k++)
             number += part_of(t, &what->reads[k].table->id, what->reads[k].cmd->pkey) == part;
         rc = repli_poll_rows(&part->poll, &t->arena, number, &options, &read->rows, err);
+        if (rc == BASE_OK && read->cmd->reversed)
+            rc = repli_reverse_rows(&t->arena, &read->rows, err);
     }
     return rc;
 }

@@ -100,3 +100,24 @@ SELECT ringlet_cql('INSERT INTO conformance.b (k, v) VALUES (3, 1) IF NOT EXISTS
 .like
 COMMIT;
 SELECT count(*) FROM a WHERE k = 3;
+
+-- A reversed read returns the rows in descending order, with their static values.
+SELECT ringlet_cql('CREATE TABLE conformance.log (k int, c int, s int STATIC, v int, PRIMARY KEY (k, c))
+  WITH transactional_mode = ''full''');
+CREATE VIRTUAL TABLE log USING ringlet(conformance.log);
+INSERT INTO log (k, c, s, v) VALUES (1, 1, 7, 10), (1, 2, 7, 20), (1, 3, 7, 30), (1, 4, 7, 40);
+DELETE FROM log WHERE k = 1 AND c = 4;
+BEGIN;
+SELECT c, s, v FROM log WHERE k = 1 ORDER BY c DESC;
+SELECT c FROM log WHERE k = 2 ORDER BY c DESC;
+INSERT INTO log (k, c, v) VALUES (1, 0, 0);
+SELECT c FROM log WHERE k = 1 AND c IN (0, 1, 3) ORDER BY c DESC;
+COMMIT;
+SELECT c FROM log WHERE k = 1 AND consistency = 'SERIAL' ORDER BY c DESC LIMIT 2;
+SELECT ringlet_cql('BEGIN TRANSACTION
+  LET x = (SELECT c, s FROM conformance.log WHERE k = 1 ORDER BY c DESC LIMIT 1);
+  SELECT x.c, x.s;
+  COMMIT TRANSACTION');
+SELECT ringlet_cql('BEGIN TRANSACTION
+  SELECT c FROM conformance.log WHERE k = 1 AND c < 3 ORDER BY c DESC LIMIT 2;
+  COMMIT TRANSACTION');
