@@ -235,6 +235,9 @@ class WriteBuilder(QueryBuilder):
         # Whether a number equals a timestamp, for example, depends on the plan, as docs/sql.md explains. Its text
         # has the same meaning in every plan.
         value = self.draw_operand(column, 0.08)
+        is_long_number = column.type.name in ("varint", "decimal") and len(str(value)) > 15
+        if is_long_number and column.declaration in ("INTEGER", "REAL", "NUMERIC"):
+            return None  # SQLite would compare after rounding both sides to a REAL, whereas Ringlet compares exactly.
         return str(value) if column.type.order and isinstance(value, (int, float)) else value
 
     def insert_local(self, table, row_count=None):
