@@ -111,6 +111,7 @@ static void drop_caches(struct cursor *c)
     c->ahead = NULL;
     vtabi_key_search_free(c->request.search);
     c->request.search = NULL;
+    c->request.by_number = c->request.by_text = 0;
 }
 
 /* Give the read back to the link, for the next cursor. */
@@ -297,6 +298,8 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
                                                first + i, err);
+        if (rc == BASE_OK && column && c->filters[i].op == '=' && c->filters[i].ignored)
+            rc = vtabi_request_check_row_value(&c->request, column, err); /* a number for a text */
     }
     return rc == BASE_OK ? put_equalities(c, err) : rc;
 }
@@ -306,7 +309,7 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
 {
     struct vtabi_table *table = table_of(c);
     const int limit_at = argc - c->plan.limit - c->plan.offset;
-    const bool was_checked = c->request.notes.has_no_hidden_collation;
+    const struct vtabi_plan_notes before = c->request.notes;
     int at = 0;
     c->expected_rows = read_limit(&c->plan, argv + limit_at);
     int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
@@ -320,7 +323,8 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
     }
     if (rc == BASE_OK && c->plan.filter_count)
         rc = read_filters(c, idx_str, argv, (size_t)at, err);
-    if (c->request.notes.has_no_hidden_collation != was_checked)
+    if (c->request.notes.has_no_hidden_collation != before.has_no_hidden_collation ||
+        c->request.notes.has_no_row_value_in != before.has_no_row_value_in)
         vtabi_plan_set_notes(idx_str, &c->request.notes);
     return rc;
 }

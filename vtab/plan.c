@@ -377,6 +377,25 @@ static const char *filter_op(unsigned char op, bool in)
     }
 }
 
+/* Returns true if constraint i may be a column of a row-value IN that SQLite has already tested.
+ *
+ * Given a = 1 AND (a, b) IN (SELECT ...), SQLite substitutes the constant for a and may test the IN
+ * in an outer loop. It still offers the IN as an equality on a. If we use that, version 3.40 calls
+ * xFilter once for each row of the subquery instead of once for each distinct value, which
+ * duplicates rows. The constant's own term always comes first, so a key lookup is not affected. */
+static bool may_repeat_rows(const struct planner *p, int i)
+{
+    const struct sqlite3_index_constraint *all = p->info->aConstraint;
+    if (all[i].op != SQLITE_INDEX_CONSTRAINT_EQ || sqlite3_vtab_in(p->info, i, -1) ||
+        literal_operand(p, i))
+        return false;
+    for (int k = 0; k < i; k++)
+        if (all[k].iColumn == all[i].iColumn && all[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
+            all[k].usable && !sqlite3_vtab_in(p->info, k, -1) && compares_by_type(p, k))
+            return true;
+    return false;
+}
+
 /* Returns the operator with which the cursor can evaluate constraint i as a filter, or NULL if the
  * term is left to SQLite. */
 static const char *may_filter(const struct planner *p, int i)
@@ -391,7 +410,7 @@ static const char *may_filter(const struct planner *p, int i)
         sqlite3_value *literal = literal_operand(p, i);
         return other && (!literal || sqlite3_value_type(literal) == other) ? "!" : NULL;
     }
-    if (!may_use(p, i))
+    if (!may_use(p, i) || may_repeat_rows(p, i))
         return NULL;
     const bool in = sqlite3_vtab_in(p->info, i, -1);
     /* SQLite looks a value up in an IN list, whereas we would convert the list in each xFilter. */

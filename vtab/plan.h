@@ -43,8 +43,8 @@ struct vtabi_plan_notes {
     uint64_t binary; /* bit i is set if SQLite reported BINARY for a type with its own collation */
     bool allows_filtering;
     bool ordered, unique; /* the plan has promised SQLite an order; at most one row */
-    bool
-        has_no_hidden_collation; /* set by xFilter, so that the statement's text is searched once */
+    /* xFilter sets these, so that the statement's text is searched only once. */
+    bool has_no_hidden_collation, has_no_row_value_in;
 };
 struct vtabi_plan_notes vtabi_plan_get_notes(const char *idx_str);
 /* Overwrites the notes. idxStr is our own allocation and belongs to one prepared statement. */

@@ -215,6 +215,49 @@ int vtabi_request_check_collation(struct vtabi_request *request, const struct ba
                         BASE_SLICE_ARG(column->name));
 }
 
+int vtabi_request_check_row_value(struct vtabi_request *request, const struct base_column *column,
+                                  struct base_err *err)
+{
+    if (!request->notes.has_no_row_value_in && vtabi_has_row_value_in(request->table->host->db))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s.%.*s: SQLite cannot compare this text column with a number in a "
+                            "row-value IN: write CAST(... AS TEXT) around the number, or use a "
+                            "join or EXISTS instead",
+                            request->table->name, BASE_SLICE_ARG(column->name));
+    request->notes.has_no_row_value_in = true;
+    return BASE_OK;
+}
+
+/* Returns true if the list holds a key that is not the operand's own text, such as '01' for 1. */
+static bool has_other_spelling(const struct destination *to, sqlite3_value *in)
+{
+    const char *digits = (const char *)sqlite3_value_text(in);
+    const struct base_slice text = base_slice_str(digits ? digits : "");
+    for (size_t i = 0; i < to->list->count; i++) {
+        const struct value_span span = to->lists->spans[to->list->first + i];
+        if (!base_slice_equal(base_slice(to->request->values.data + span.at, span.len), text))
+            return true;
+    }
+    return false;
+}
+
+/* Refuses a lookup of a text key that would go wrong in a row-value IN. There, SQLite would drop the
+ * key '01' for the number 1, and would return the key '1' twice for the operands 1 and '1'. */
+static int check_text_lookup(const struct destination *to, const struct base_column *column,
+                             sqlite3_value *in, size_t argument)
+{
+    struct vtabi_request *request = to->request;
+    const uint64_t bit = (uint64_t)1 << (argument < 63 ? argument : 63);
+    if (to->list->found_count)
+        request->by_number |= bit;
+    else if (sqlite3_value_type(in) == SQLITE_TEXT)
+        request->by_text |= bit;
+    if ((request->by_number & request->by_text & bit) ||
+        (to->list->found_count && has_other_spelling(to, in)))
+        return vtabi_request_check_row_value(request, column, to->err);
+    return BASE_OK;
+}
+
 static int add_single(struct destination *to, const struct base_column *column, sqlite3_value *in,
                       size_t argument)
 {
@@ -222,6 +265,8 @@ static int add_single(struct destination *to, const struct base_column *column, 
     int rc = vtabi_request_check_collation(to->request, column, in, argument, to->err);
     if (rc == BASE_OK)
         rc = add_matches(to, column, in, is_literal(request, argument));
+    if (rc == BASE_OK && base_type_is_textual(column->type))
+        rc = check_text_lookup(to, column, in, argument);
     /* The plan assumed a single value. SQLite relies on that to skip sorting, and to stop an UPDATE
      * or DELETE after the first row. */
     if (rc == BASE_OK && to->list->found_count > 1 &&

@@ -330,6 +330,8 @@ struct vtabi_request {
     const struct vtabi_table *table;
     bool has_lists;                  /* some argument is a whole IN list */
     struct vtabi_key_search *search; /* the latest key search of this statement, or NULL */
+    /* Bit i is set if text key column i was looked up by a number, or by a text, in this statement. */
+    uint64_t by_number, by_text;
     struct base_buf values, keys, bounds;
     struct vtabi_span *parts; /* partitions (KEY: rows), ascending */
     size_t part_count, part_cap;
@@ -350,6 +352,11 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
 BASE_MUST int vtabi_request_check_collation(struct vtabi_request *request,
                                             const struct base_column *column, sqlite3_value *in,
                                             size_t argument, struct base_err *err);
+/* Returns INVALID if the statement may contain a row-value IN. Call it when the result for the text
+ * column `column` would be wrong if a numeric operand came from such an IN: SQLite converts that
+ * operand to text when it retests the term, although the IN itself does not. */
+BASE_MUST int vtabi_request_check_row_value(struct vtabi_request *request,
+                                            const struct base_column *column, struct base_err *err);
 
 /* key_search.c. */
 

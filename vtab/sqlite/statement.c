@@ -100,7 +100,7 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
     return token_names(read_insert_target(&text), table) && yields_single_row(text);
 }
 
-/* Hidden collations. */
+/* Hidden collations and row values. */
 
 static bool starts_subquery(struct base_slice text)
 {
@@ -141,7 +141,7 @@ static bool is_collated_row_value(struct base_slice text)
     return vtabi_token_is(vtabi_next_token(&text), "in") && (on_left || is_collated_subquery(text));
 }
 
-static unsigned search_text(const char *sql)
+static unsigned find_collations(const char *sql)
 {
     unsigned found = 0;
     if (!sql || !strcasestr(sql, "collate"))
@@ -160,7 +160,38 @@ static unsigned search_text(const char *sql)
     return found;
 }
 
-static unsigned search_views_and_triggers(sqlite3 *db, const char *schema)
+/* Returns true if a parenthesis after this token opens the arguments of a function. */
+static bool is_function_name(struct base_slice token)
+{
+    return token.len && vtabi_is_word_byte(token.data[0]) &&
+           !sqlite3_keyword_check((const char *)token.data, (int)token.len);
+}
+
+/* Returns true if `text`, which follows "(", starts the left operand of a row-value IN. */
+static bool starts_row_value_in(struct base_slice text)
+{
+    if (!is_row_value(text))
+        return false;
+    (void)skip_parenthesized(&text);
+    return vtabi_token_is(vtabi_next_token(&text), "in");
+}
+
+static unsigned find_row_value_in(const char *sql)
+{
+    struct base_slice previous = {0};
+    for (struct base_slice text = base_slice_str(sql ? sql : ""); text.len;) {
+        const struct base_slice token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, "(") && !is_function_name(previous) && starts_row_value_in(text))
+            return 1;
+        previous = token;
+    }
+    return 0;
+}
+
+/* Returns a bit mask of what it finds in the text of one statement, which may be NULL. */
+typedef unsigned search_fn(const char *sql);
+
+static unsigned search_views_and_triggers(sqlite3 *db, const char *schema, search_fn *search_text)
 {
     sqlite3_stmt *query = NULL;
     unsigned found = 0;
@@ -176,7 +207,7 @@ static unsigned search_views_and_triggers(sqlite3 *db, const char *schema)
 
 /* A database file that the running statements have not locked is not searched: reading it could
  * wait for a lock or start a snapshot. */
-static unsigned search_schemas(sqlite3 *db)
+static unsigned search_schemas(sqlite3 *db, search_fn *search_text)
 {
     sqlite3_stmt *list = NULL;
     unsigned found = 0;
@@ -186,16 +217,26 @@ static unsigned search_schemas(sqlite3 *db)
         const char *schema = (const char *)sqlite3_column_text(list, 1);
         if (schema &&
             (strcmp(schema, "temp") == 0 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE))
-            found |= search_views_and_triggers(db, schema);
+            found |= search_views_and_triggers(db, schema, search_text);
     }
     sqlite3_finalize(list);
     return found;
 }
 
-unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema)
+static unsigned search_statements(sqlite3 *db, bool in_schema, search_fn *search_text)
 {
     unsigned found = 0;
     for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
         found |= search_text(sqlite3_sql(s));
-    return in_schema ? found | search_schemas(db) : found;
+    return in_schema ? found | search_schemas(db, search_text) : found;
+}
+
+unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema)
+{
+    return search_statements(db, in_schema, find_collations);
+}
+
+bool vtabi_has_row_value_in(sqlite3 *db)
+{
+    return search_statements(db, true, find_row_value_in) != 0;
 }

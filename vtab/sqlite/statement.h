@@ -25,4 +25,8 @@ enum {
  * also searches the views and triggers of the databases in use, which costs a query on each. */
 unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema);
 
+/* Returns true if (a, b) IN (SELECT ...) occurs in a running statement, or in a view or trigger of
+ * the databases in use. It costs a query on each of those databases. */
+bool vtabi_has_row_value_in(sqlite3 *db);
+
 #endif

@@ -57,3 +57,29 @@ SELECT count(*) FROM f WHERE p = 1 AND c > '[9]';
 CREATE VIRTUAL TABLE a USING ringlet(keyspace='lab', p INT, c ASCII, PRIMARY KEY (p, c));
 INSERT INTO a VALUES (1, 'a'), (1, 'z');
 SELECT count(*) FROM a WHERE p = 1 AND c > 'bé';
+-- A row-value IN on a column that also equals a constant does not duplicate rows: expect 1, 1, 3, then 10.
+CREATE VIRTUAL TABLE r USING ringlet(keyspace='lab', k INT, c INT, v INT, PRIMARY KEY (k, c));
+INSERT INTO r VALUES (1, 1, 10);
+CREATE TABLE pairs(k INTEGER, c INTEGER);
+INSERT INTO pairs VALUES (1, 1), (1, 2), (2, 1);
+SELECT count(*) FROM pairs JOIN r ON (r.k, pairs.c) IN (SELECT k, c FROM pairs) WHERE pairs.c = r.c AND r.k = 1 AND pairs.k = 1;
+SELECT count(*) FROM pairs CROSS JOIN r ON (r.k, pairs.c) IN (SELECT k, c FROM pairs) WHERE r.k = 0 + 1 AND pairs.k = 2;
+SELECT count(*) FROM pairs CROSS JOIN r ON (r.v, pairs.c) IN (SELECT 10, c FROM pairs) WHERE r.k = 1 AND r.v = 10;
+SELECT sum(b.v) FROM r a JOIN r b ON (a.k, b.c) IN (SELECT k, c FROM pairs) WHERE a.k = 1 AND (b.k, b.c) IN (SELECT k, c FROM pairs);
+-- A number from a row-value IN finds the text key '2': expect 1.
+CREATE VIRTUAL TABLE z USING ringlet(keyspace='lab', p INT, c TEXT, v TEXT, PRIMARY KEY (p, c));
+SELECT ringlet_cql('CREATE INDEX ON lab.z (v)');
+INSERT INTO z VALUES (1, '01', '01'), (2, '2', '2');
+CREATE TABLE untyped(x);
+INSERT INTO untyped VALUES (2), ('2');
+SELECT count(*) FROM z WHERE (c, p) IN (SELECT k, k FROM pairs WHERE k = 2);
+-- It would lose '01' or return '2' twice: expect four refusals.
+SELECT count(*) FROM z WHERE (c, p) IN (SELECT k, c FROM pairs);
+SELECT count(*) FROM z WHERE (v, 1) IN (SELECT k, c FROM pairs);
+SELECT count(*) FROM z WHERE (c, p) IN (SELECT x, 2 FROM untyped);
+CREATE VIEW listed AS SELECT * FROM z WHERE (c, p) IN (SELECT k, c FROM pairs);
+SELECT count(*) FROM listed;
+DROP VIEW listed;
+-- The remedies work, and a function's arguments are not a row value: expect 1, then 1.
+SELECT count(*) FROM z WHERE (c, p) IN (SELECT CAST(x AS TEXT), 2 FROM untyped);
+SELECT count(*) FROM pairs JOIN z ON z.c = pairs.k AND z.p = pairs.c WHERE max(p, 0) IN (SELECT 1);
