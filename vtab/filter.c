@@ -3,6 +3,8 @@
 #include "base/schema/schema.h"
 #include "vtab/vtab_private.h"
 
+#include <float.h>
+
 int vtabi_wrap_column(const struct vtabi_table *table, const struct base_column *column, int rc,
                       struct base_err *err)
 {
@@ -70,6 +72,23 @@ static void apply_affinity(const struct base_type *type, sqlite3_value *in,
         *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = text_of(in)};
 }
 
+/* Places a text that is not a number among the values of a float or double column. SQLite sorts it
+ * after every number, and compares it as text with 'Infinity' and 'NaN'. */
+static int place_text_among_floats(const struct base_type *type, struct base_slice text,
+                                   enum base_operand *operand, struct base_buf *out,
+                                   struct base_err *err)
+{
+    if (base_slice_compare(text, base_slice_str("NaN")) > 0)
+        return BASE_OK;
+    struct base_sql_value below = {.kind = BASE_SQL_TEXT, .bytes = base_slice_str("Infinity")};
+    if (base_slice_compare(text, below.bytes) < 0)
+        below = (struct base_sql_value){.kind = BASE_SQL_REAL,
+                                        .real = type->kind == BASE_TYPE_FLOAT ? (double)FLT_MAX
+                                                                              : DBL_MAX};
+    *operand = BASE_OPERAND_BELOW;
+    return base_value_from_sql(type, &below, out, err);
+}
+
 int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
                   sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
                   struct base_err *err)
@@ -77,6 +96,9 @@ int vtabi_operand(const struct vtabi_table *table, const struct base_column *col
     struct base_sql_value sql;
     apply_affinity(column->type, in, &sql);
     int rc = base_operand_from_sql(column->type, &sql, operand, out, err);
+    if (rc == BASE_OK && *operand == BASE_OPERAND_HIGH && sqlite3_value_type(in) == SQLITE_TEXT &&
+        base_type_traits[column->type->kind]->sql == BASE_SQL_REAL)
+        rc = place_text_among_floats(column->type, sql.bytes, operand, out, err);
     if (rc != BASE_OK)
         return vtabi_wrap_column(table, column, rc, err);
     if (*operand == BASE_OPERAND_HIGH && column->type->kind == BASE_TYPE_BLOB)

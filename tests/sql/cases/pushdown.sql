@@ -83,3 +83,10 @@ DROP VIEW listed;
 -- The remedies work, and a function's arguments are not a row value: expect 1, then 1.
 SELECT count(*) FROM z WHERE (c, p) IN (SELECT CAST(x AS TEXT), 2 FROM untyped);
 SELECT count(*) FROM pairs JOIN z ON z.c = pairs.k AND z.p = pairs.c WHERE max(p, 0) IN (SELECT 1);
+-- 'Infinity' and 'NaN' compare with other text as text, in a key and in a filter: expect 1|2|3|2|1|0 twice.
+CREATE VIRTUAL TABLE n USING ringlet(keyspace='lab', p INT, c DOUBLE, w FLOAT, PRIMARY KEY (p, c));
+INSERT INTO n VALUES (1, 1, 1), (1, 'Infinity', 'Infinity'), (1, 'NaN', 'NaN');
+SELECT (SELECT count(*) FROM n WHERE p = 1 AND c < ''), (SELECT count(*) FROM n WHERE p = 1 AND c <= 'K'), (SELECT count(*) FROM n WHERE p = 1 AND c < 'a'),
+  (SELECT count(*) FROM n WHERE p = 1 AND c >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND c > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND c = 'K');
+SELECT (SELECT count(*) FROM n WHERE p = 1 AND w < ''), (SELECT count(*) FROM n WHERE p = 1 AND w <= 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w < 'a'),
+  (SELECT count(*) FROM n WHERE p = 1 AND w >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND w > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w = 'K');
