@@ -122,12 +122,12 @@ START_TEST(test_plan_encoding)
                                   },
                               back;
             vtabi_plan_decode(vtabi_plan_encode(&plan), &back);
-            ck_assert(
-                back.kind == plan.kind && back.reversed == plan.reversed && back.in == plan.in &&
-                back.allow == plan.allow && back.consistency == plan.consistency &&
-                back.limit == plan.limit && back.offset == plan.offset &&
-                back.lower == plan.lower && back.upper == plan.upper &&
-                back.prefix_count == plan.prefix_count && back.filter_count == plan.filter_count);
+            ck_assert(back.kind == plan.kind && back.reversed == plan.reversed &&
+                      back.in == plan.in && back.allow == plan.allow &&
+                      back.consistency == plan.consistency && back.limit == plan.limit &&
+                      back.offset == plan.offset && back.lower == plan.lower &&
+                      back.upper == plan.upper && back.prefix_count == plan.prefix_count &&
+                      back.filter_count == plan.filter_count);
         }
     }
 }
