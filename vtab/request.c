@@ -241,8 +241,8 @@ static bool has_other_spelling(const struct destination *to, sqlite3_value *in)
     return false;
 }
 
-/* Refuses a lookup of a text key that would go wrong in a row-value IN. There, SQLite would drop the
- * key '01' for the number 1, and would return the key '1' twice for the operands 1 and '1'. */
+/* Refuses a lookup of a text key that would go wrong in a row-value IN. There, SQLite would drop
+ * the key '01' for the number 1, and would return the key '1' twice for the operands 1 and '1'. */
 static int check_text_lookup(const struct destination *to, const struct base_column *column,
                              sqlite3_value *in, size_t argument)
 {

@@ -330,7 +330,7 @@ struct vtabi_request {
     const struct vtabi_table *table;
     bool has_lists;                  /* some argument is a whole IN list */
     struct vtabi_key_search *search; /* the latest key search of this statement, or NULL */
-    /* Bit i is set if text key column i was looked up by a number, or by a text, in this statement. */
+    /* Bit i is set if this statement looked up text key column i by a number, or by a text. */
     uint64_t by_number, by_text;
     struct base_buf values, keys, bounds;
     struct vtabi_span *parts; /* partitions (KEY: rows), ascending */
