@@ -118,21 +118,28 @@ int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table *table, s
     return rc;
 }
 
-/* What a column is set to, in *value, as what is added to it. `before`: those bytes, or empty, in
- * INSERT. *any: is it more than nothing? */
-static int make_counter_difference(const struct vtabi_binding *binding, int column,
-                                   struct base_slice before, struct base_buf *value, bool *any)
+/* Returns the value that the statement read from a counter: 0 for NULL, and in an INSERT. */
+static uint64_t get_old_count(const struct vtabi_write *w, int column)
 {
-    uint8_t host[16];
-    uint64_t old = 0;
-    for (int i = 0; i < binding->cell_count && before.len; i++)
-        if (binding->cells[i] == column)
-            old = base_get_be64(before.data + (size_t)i * TOTAL_LEN);
-    const int64_t count = (int64_t)(base_get_be64(value->data) - old);
-    *any = count != 0 || !before.len;
-    node_random(host, sizeof host);
-    base_buf_reset(value);
-    return base_counter_put(host, 1, count, value);
+    for (int i = 0; i < w->binding->cell_count && w->counters.len; i++)
+        if (w->binding->cells[i] == column)
+            return base_get_be64(w->counters.data + (size_t)i * TOTAL_LEN);
+    return 0;
+}
+
+/* Every row of a partition passes its static counters to UPDATE, and the last row must win. For
+ * such a counter, subtracts from *increment what the statement's earlier rows have added. Returns
+ * NOMEM on failure. */
+static int deduct_earlier_rows(struct vtabi_write *w, int column, uint64_t *increment)
+{
+    if (w->insert || vtabi_write_column(w, column)->kind != BASE_COLUMN_STATIC)
+        return BASE_OK;
+    uint64_t *added = vtabi_key_set_get_value(&w->table->static_increments, w->old_pkey, column);
+    if (!added)
+        return BASE_E_NOMEM;
+    *increment -= *added;
+    *added += *increment;
+    return BASE_OK;
 }
 
 int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv, int conflict,
@@ -212,17 +219,32 @@ static int put_value(struct vtabi_write *w, struct base_row_builder *row,
     return base_row_put_cell(row, &cell);
 }
 
-static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
+/* Writes the increment that changes a counter from the value that the statement read to `count`. */
+static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int column,
+                       uint64_t count, bool *wrote)
 {
     struct base_buf *value = &w->w->value;
-    bool any;
-    int rc = make_counter_difference(w->binding, column, w->counters, value, &any);
+    uint8_t host[16];
+    uint64_t increment = count - get_old_count(w, column);
+    int rc = deduct_earlier_rows(w, column, &increment);
+    if (rc != BASE_OK || (increment == 0 && !w->insert))
+        return rc;
+    node_random(host, sizeof host);
+    base_buf_reset(value);
+    rc = base_counter_put(host, 1, (int64_t)increment, value);
     const struct base_cell cell = {.column = vtabi_write_column(w, column)->id,
                                    .ts = w->ts,
                                    .flags = BASE_CELL_COUNTER,
                                    .value = base_buf_view(value)};
-    *wrote |= any;
-    return rc == BASE_OK && any ? base_row_put_cell(row, &cell) : rc;
+    *wrote = true;
+    return rc == BASE_OK ? base_row_put_cell(row, &cell) : rc;
+}
+
+static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, int column)
+{
+    uint64_t increment = 0 - get_old_count(w, column); /* a later row counts from zero */
+    int rc = deduct_earlier_rows(w, column, &increment);
+    return rc == BASE_OK ? put_null(w, row, vtabi_write_column(w, column)) : rc;
 }
 
 /* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it
@@ -232,8 +254,12 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     const struct base_column *c = vtabi_write_column(w, column);
     struct base_sql_value sql;
     struct base_slice value = {0};
+    const bool is_counter = c->type->kind == BASE_TYPE_COUNTER;
+    /* UPDATE ... FROM may assign a static counter its old value, which overrides earlier rows. */
     if (!vtabi_is_assigned(w, column))
-        return BASE_OK;
+        return is_counter && !sqlite3_value_nochange(w->argv[column])
+                   ? put_counter(w, row, column, get_old_count(w, column), wrote)
+                   : BASE_OK;
     base_buf_reset(&w->w->value);
     vtabi_value_get(w->argv[column], &sql);
     if (sql.kind == BASE_SQL_NULL && w->insert)
@@ -244,9 +270,11 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
             return vtabi_wrap_write_error(w, column, rc);
         value = base_buf_view(&w->w->value);
     }
-    if (c->type->kind == BASE_TYPE_COUNTER && sql.kind != BASE_SQL_NULL)
-        return put_counter(w, row, column, wrote);
+    if (is_counter && sql.kind != BASE_SQL_NULL)
+        return put_counter(w, row, column, base_get_be64(value.data), wrote);
     *wrote = true;
+    if (is_counter)
+        return delete_counter(w, row, column);
     int rc = sql.kind == BASE_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
@@ -279,14 +307,44 @@ static int put_moved_columns(struct vtabi_write *w, struct base_row_builder *row
     return rc;
 }
 
-/* Writes the row marker. That of a moved row expires when the old row would have, unless the
- * statement assigns a TTL. */
+/* Returns true if the backend did not report the marker of the row that moves. CQL cannot. */
+static bool has_unknown_marker(const struct vtabi_write *w)
+{
+    struct base_row head;
+    return base_row_decode(w->old->live.row, &head) &&
+           base_row_liveness_ts(&head) == BASE_TS_UNKNOWN;
+}
+
+int vtabi_check_moved_lifetime(const struct vtabi_write *w)
+{
+    struct base_row head;
+    struct base_cell cell;
+    int n;
+    if (w->has_ttl || !has_unknown_marker(w))
+        return BASE_OK;
+    if (!base_row_decode(base_buf_view(&w->w->row), &head))
+        return BASE_E_CORRUPT;
+    struct base_cells it = base_cells_begin(&head);
+    while ((n = base_cells_next(&it, &cell)) > 0)
+        if (!(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION | BASE_CELL_EXPIRING)))
+            return BASE_OK; /* this value keeps the row alive, whatever its marker was */
+    if (n < 0)
+        return BASE_E_CORRUPT;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s: cannot change the key of a row that has no permanent value, because "
+                        "CQL does not report when the row itself expires: also SET ringlet_ttl to "
+                        "its lifetime in seconds, or to 0 to keep it",
+                        w->table->name);
+}
+
+/* Writes the row marker. That of a moved row expires when the old one would have, or never if that
+ * is unknown, unless the statement assigns a TTL. */
 static int put_marker(struct vtabi_write *w, struct base_row_builder *row)
 {
     int64_t ttl_s = w->ttl ? w->ttl : -1, writetime_us;
     if (!w->insert && !w->has_ttl && !vtabi_row_times(w->old, w->now_s, &ttl_s, &writetime_us))
         return BASE_E_CORRUPT;
-    if (ttl_s < 0)
+    if (ttl_s < 0 || (!w->insert && !w->has_ttl && has_unknown_marker(w)))
         return base_row_put_liveness(row, 0, 0);
     const int32_t ttl = ttl_s < 1 ? 1 : ttl_s > BASE_TTL_MAX ? BASE_TTL_MAX : (int32_t)ttl_s;
     return base_row_put_liveness(row, ttl, w->now_s + ttl_s); /* the builder caps the time */

@@ -583,6 +583,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc == BASE_OK) {
         table->scan_consistency = c->consistency;
         table->updates_from = false;
+        if (table->static_increments.count)
+            vtabi_key_set_clear(&table->static_increments);
         c->eof = false;
         rc = advance(c, &err);
     }

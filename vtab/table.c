@@ -226,6 +226,7 @@ static void table_free(struct vtabi_table *table)
     vtabi_txn_leave(table);
     vtabi_cursor_free(table->spare_cursor);
     vtabi_key_set_clear(&table->updated_keys);
+    vtabi_key_set_clear(&table->static_increments);
     vtabi_binding_release(table->binding);
     writer_each(&table->writer, base_buf_fini);
     base_arena_fini(&table->arena);

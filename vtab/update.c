@@ -366,6 +366,19 @@ static int insert(struct vtabi_write *w)
     return condition ? submit_if_absent(w) : submit(w, 1);
 }
 
+/* SQLite evaluates RETURNING even for a row that a virtual table has ignored, which would tell the
+ * caller that the row was inserted. Turns the INSERT's error `rc` into one that is not ignored. */
+static int refuse_ignored_returning(struct vtabi_write *w, int rc)
+{
+    if (w->sqlite != SQLITE_CONSTRAINT || w->conflict != SQLITE_IGNORE ||
+        !vtabi_is_insert_returning(w->table->host->db, w->table->name))
+        return rc;
+    w->sqlite = SQLITE_ERROR;
+    return base_err_wrap(w->err, rc,
+                         "INSERT OR IGNORE cannot skip a row, because SQLite would still return it "
+                         "(remove RETURNING and check changes())");
+}
+
 /* DELETE. */
 
 static int no_key(const struct vtabi_write *w)
@@ -463,6 +476,8 @@ static int move(struct vtabi_write *w, struct base_slice old_pkey, struct base_s
         rc = vtabi_build_static_row(w, &wrote);
     if (rc == BASE_OK)
         rc = vtabi_build_row(w, true, &wrote);
+    if (rc == BASE_OK)
+        rc = vtabi_check_moved_lifetime(w);
     if (rc == BASE_OK)
         rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     probe_end(w); /* the old row was needed up to here */
@@ -581,6 +596,8 @@ static int update(struct vtabi_write *w, sqlite3_value *old_k, sqlite3_value *ne
     struct base_slice pkey, ckey;
     bool is_repeated = false;
     int rc = split_key(w, old_k, &pkey, &ckey);
+    if (rc == BASE_OK)
+        w->old_pkey = pkey;
     if (rc == BASE_OK && !sqlite3_value_nochange(new_k))
         rc =
             prepare_update_from(w, old_k, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
@@ -632,7 +649,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     if (argc == 1)
         rc = delete (&w, argv[0]);
     else if (w.insert)
-        rc = insert(&w);
+        rc = refuse_ignored_returning(&w, insert(&w));
     else if ((rc = update(&w, argv[0], argv[1])) != BASE_OK)
         undo_update_from(&w);
     table->link->has_updated = true;

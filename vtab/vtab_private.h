@@ -157,6 +157,8 @@ struct vtabi_table {
     /* UPDATE ... FROM: whether it has begun to write since the latest scan, and which rows. */
     bool updates_from;
     struct vtabi_key_set updated_keys;
+    /* What UPDATE has added to each static counter since the latest scan, by partition. */
+    struct vtabi_key_set static_increments;
     struct vtabi_writer writer;
     struct cursor *spare_cursor;  /* a closed one: statements that run again allocate nothing */
     struct cursor *newest_cursor; /* the one opened last, if it is open */
@@ -454,6 +456,7 @@ struct vtabi_write {
     int32_t ttl;
     int consistency;
     struct vtabi_row *old;      /* the row as it is, when it was read */
+    struct base_slice old_pkey; /* UPDATE: the partition of the row */
     struct base_slice counters; /* cells.c: as they were; empty: INSERT */
     struct base_err *err;
     int sqlite; /* SQLite's code when it is not what the error's code says */
@@ -473,6 +476,9 @@ int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
  * an INSERT, or w->old under a new key. */
 BASE_MUST int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote);
 BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
+/* Checks the row that vtabi_build_row has built from w->old. Returns INVALID if its lifetime
+ * depends on an expiry time that the backend did not report, and CORRUPT if it is malformed. */
+BASE_MUST int vtabi_check_moved_lifetime(const struct vtabi_write *w);
 /* These build the tombstones for a row, and for a partition's static values. */
 BASE_MUST int vtabi_build_row_deletion(struct vtabi_write *w);
 BASE_MUST int vtabi_build_static_deletion(struct vtabi_write *w);

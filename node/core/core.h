@@ -306,6 +306,7 @@ struct nodei_tally {
     size_t statement_count;
     size_t message_size; /* bytes of the request */
     size_t data_size;    /* upper bound of what batch_size_fail_threshold limits, in bytes */
+    size_t counter_deletions_len; /* the prefix of the buffer that has all deletions of counters */
 };
 
 /* A cached, successful availability check. */

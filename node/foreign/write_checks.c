@@ -1,6 +1,8 @@
 /* Early checks of buffered writes against a native protocol server (node/session/write_checks.h):
- * a read that probes availability, and the server's limits for one logged batch. */
+ * a read that probes availability, the server's limits for one logged batch, and the reuse of
+ * deleted counters. */
 #include "base/consistency.h"
+#include "base/row/counter_add.h"
 #include "base/row/mutation.h"
 #include "node/client.h"
 #include "node/foreign/foreign_private.h"
@@ -167,6 +169,92 @@ static struct nodei_batch_limits get_limits(struct node_session *session)
     return limits;
 }
 
+/* Deleted counters. In Cassandra the deletion of a counter overrides every later increment. */
+
+/* Returns true if the encoded row `earlier` deletes a counter to which `later` adds. With
+ * `is_deleted`, a range or partition deletion covers the whole row. Either row may be empty. */
+static bool row_deletes_counter(struct base_slice earlier, bool is_deleted, struct base_slice later)
+{
+    struct base_row before = {0}, after;
+    struct base_cell added, cell;
+    if (!later.len || !base_row_decode(later, &after))
+        return false;
+    const bool has_row = earlier.len && base_row_decode(earlier, &before);
+    is_deleted |= has_row && !base_deletion_is_none(before.deletion);
+    for (struct base_cells it = base_cells_begin(&after); base_cells_next(&it, &added) > 0;) {
+        if (!(added.flags & BASE_CELL_COUNTER))
+            continue;
+        if (is_deleted)
+            return true;
+        for (struct base_cells old = base_cells_begin(&before);
+             has_row && base_cells_next(&old, &cell) > 0;)
+            if (cell.column == added.column && cell.flags & BASE_CELL_DEAD)
+                return true;
+    }
+    return false;
+}
+
+/* The same for a mutation and a row of its partition. */
+static bool deletes_counter_of_row(struct base_mutation m, struct base_slice ckey,
+                                   struct base_slice later)
+{
+    struct base_range_deletion range;
+    struct base_slice key, row;
+    bool is_deleted = !base_deletion_is_none(m.deletion);
+    for (uint64_t i = 0; i < m.range_count && base_mutation_range(&m.ranges, &range); i++)
+        is_deleted |= base_slice_compare(range.lo, ckey) <= 0 &&
+                      (!range.hi.len || base_slice_compare(ckey, range.hi) <= 0);
+    for (uint64_t i = 0; i < m.row_count && base_mutation_row(&m.rows, &key, &row); i++)
+        if (base_slice_equal(key, ckey))
+            return row_deletes_counter(row, is_deleted, later);
+    return row_deletes_counter((struct base_slice){0}, is_deleted, later);
+}
+
+/* The same for two mutations. */
+static bool deletes_counter(const struct base_mutation *earlier, struct base_mutation later)
+{
+    struct base_slice ckey, row;
+    if (!base_slice_equal(earlier->pkey, later.pkey) ||
+        !base_uuid_equal(earlier->table_id, later.table_id))
+        return false;
+    for (uint64_t i = 0; i < later.row_count && base_mutation_row(&later.rows, &ckey, &row); i++)
+        if (deletes_counter_of_row(*earlier, ckey, row))
+            return true;
+    return row_deletes_counter(earlier->static_row, !base_deletion_is_none(earlier->deletion),
+                               later.static_row);
+}
+
+/* Returns true if the mutation adds to any counter: deleting its partition would override it. */
+static bool adds_to_counter(const struct base_mutation *m)
+{
+    const struct base_mutation deletion = {
+        .table_id = m->table_id, .pkey = m->pkey, .deletion = {0, 0}};
+    return deletes_counter(&deletion, *m);
+}
+
+/* Returns INVALID if `m`, which ends at the offset `end` of the transaction's buffer, adds to a
+ * counter that the transaction has deleted. */
+static int check_counter_reuse(const struct node_session *session, const struct base_schema *schema,
+                               const struct base_mutation *m, size_t end, struct nodei_tally *tally,
+                               struct base_err *err)
+{
+    const struct base_table *table = base_schema_table_by_id(schema, m->table_id);
+    if (!table || !base_table_has_counters(table))
+        return BASE_OK;
+    struct base_mutation earlier;
+    struct base_reader in = base_reader(
+        base_slice(session->txn.buf.data, adds_to_counter(m) ? tally->counter_deletions_len : 0));
+    while (base_reader_left(&in) && base_mutation_decode(&in, &earlier))
+        if (deletes_counter(&earlier, *m))
+            return base_err_set(err, BASE_E_INVALID,
+                                "the transaction has deleted this counter, and Cassandra ignores "
+                                "additions to a deleted counter: UPDATE it to the new value "
+                                "instead of deleting it");
+    if (!base_counters_only_add(m))
+        tally->counter_deletions_len = end;
+    return BASE_OK;
+}
+
 /* The batch. */
 
 /* batch_size_fail_threshold does not apply to one partition. Cassandra counts the same key in
@@ -197,7 +285,10 @@ static int add_mutations(struct node_session *session, const struct base_schema 
         const size_t data_size = nodei_cassandra_data_size(schema, &m);
         tally->data_size += data_size > encoded_size ? data_size : encoded_size;
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
-        rc = nodei_foreign_measure(session, &m, &tally->statement_count, &tally->message_size, err);
+        rc = check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err);
+        if (rc == BASE_OK)
+            rc = nodei_foreign_measure(session, &m, &tally->statement_count, &tally->message_size,
+                                       err);
     }
     return rc;
 }

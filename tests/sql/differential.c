@@ -162,6 +162,10 @@ static void update_statement(struct test *t)
             diff_both(&p, ", ");
             set_clause(t, &p);
         }
+        /* Over cassandra://, a row without values moves only if it is given a TTL. */
+        const char *url = getenv("RINGLET_CONNECT");
+        if (url && strstr(url, "cassandra://") == url)
+            diff_put(&p, ", ttl = 0", "");
         diff_both(&p, " WHERE ");
         diff_whole_key(t, &p);
     } else { /* every column arrives as if assigned */

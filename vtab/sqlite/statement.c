@@ -100,6 +100,25 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table)
     return token_names(read_insert_target(&text), table) && yields_single_row(text);
 }
 
+/* RETURNING. */
+
+bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
+{
+    const bool has_quote = strpbrk(table, "\"'`") != NULL; /* token_names does not unescape */
+    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s)) {
+        /* A statement that has produced a row has finished writing. */
+        if (sqlite3_stmt_readonly(s) || !sqlite3_column_count(s) || sqlite3_data_count(s))
+            continue;
+        struct base_slice text = text_of(s);
+        if (!token_names(read_insert_target(&text), table) && !has_quote)
+            continue;
+        while (text.len) /* PRAGMA count_changes also adds a result column */
+            if (vtabi_token_is(vtabi_next_token(&text), "returning"))
+                return true;
+    }
+    return false;
+}
+
 /* Hidden collations and row values. */
 
 static bool starts_subquery(struct base_slice text)

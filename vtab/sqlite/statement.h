@@ -15,6 +15,9 @@ unsigned vtabi_running_statement_count(sqlite3 *db);
 /* Returns true if the only running write is an INSERT of at most one row directly into `table`. */
 bool vtabi_is_single_row_insert(sqlite3 *db, const char *table);
 
+/* Returns true if an INSERT into `table` with a RETURNING clause is writing its rows. */
+bool vtabi_is_insert_returning(sqlite3 *db, const char *table);
+
 /* Uses of COLLATE that sqlite3_vtab_collation() does not reveal. A bit mask. */
 enum {
     VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */

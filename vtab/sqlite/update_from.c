@@ -44,12 +44,12 @@ bool vtabi_image_matches(struct base_slice image, int column, const struct base_
 }
 
 /* Returns the slot that holds the digest, or the free slot where it belongs. */
-static uint8_t *find_slot(const struct vtabi_key_set *set, const uint8_t *digest)
+static struct vtabi_key_slot *find_slot(const struct vtabi_key_set *set, const uint8_t *digest)
 {
     size_t i = (size_t)base_get_le64(digest + 8) % set->cap;
-    while (set->slots[i][0] && memcmp(set->slots[i], digest, BASE_DIGEST_LEN) != 0)
+    while (set->slots[i].digest[0] && memcmp(set->slots[i].digest, digest, BASE_DIGEST_LEN) != 0)
         i = (i + 1) % set->cap;
-    return set->slots[i];
+    return &set->slots[i];
 }
 
 static int grow_set(struct vtabi_key_set *set)
@@ -59,25 +59,41 @@ static int grow_set(struct vtabi_key_set *set)
     if (!grown.slots)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < set->cap; i++)
-        if (set->slots[i][0])
-            memcpy(find_slot(&grown, set->slots[i]), set->slots[i], BASE_DIGEST_LEN);
+        if (set->slots[i].digest[0])
+            *find_slot(&grown, set->slots[i].digest) = set->slots[i];
     free(set->slots);
     *set = grown;
     return BASE_OK;
 }
 
-int vtabi_key_set_add(struct vtabi_key_set *set, struct base_slice key, bool *is_new)
+/* Returns the slot of a key and column, which is added if necessary, or NULL without memory. */
+static struct vtabi_key_slot *claim_slot(struct vtabi_key_set *set, struct base_slice key,
+                                         int column)
 {
     uint8_t digest[BASE_DIGEST_LEN];
-    *is_new = false;
     if (2 * set->count >= set->cap && grow_set(set) != BASE_OK)
-        return BASE_E_NOMEM;
+        return NULL;
     make_digest(0, key.data, key.len, digest);
-    uint8_t *slot = find_slot(set, digest);
-    *is_new = slot[0] == 0;
-    set->count += *is_new;
-    memcpy(slot, digest, sizeof digest);
-    return BASE_OK;
+    digest[1] ^= (uint8_t)column; /* SQLite allows at most 32,767 columns */
+    digest[2] ^= (uint8_t)(column >> 8);
+    struct vtabi_key_slot *slot = find_slot(set, digest);
+    set->count += slot->digest[0] == 0;
+    memcpy(slot->digest, digest, sizeof digest);
+    return slot;
+}
+
+int vtabi_key_set_add(struct vtabi_key_set *set, struct base_slice key, bool *is_new)
+{
+    const size_t count = set->count;
+    const struct vtabi_key_slot *slot = claim_slot(set, key, 0);
+    *is_new = set->count > count;
+    return slot ? BASE_OK : BASE_E_NOMEM;
+}
+
+uint64_t *vtabi_key_set_get_value(struct vtabi_key_set *set, struct base_slice key, int column)
+{
+    struct vtabi_key_slot *slot = claim_slot(set, key, column);
+    return slot ? &slot->value : NULL;
 }
 
 void vtabi_key_set_clear(struct vtabi_key_set *set)

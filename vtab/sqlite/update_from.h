@@ -20,13 +20,20 @@ void vtabi_image_put(const struct base_sql_value *value, uint8_t entry[VTABI_IMA
  * matches nothing. */
 bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value);
 
-/* The keys of the rows that one statement has updated. Zero-initialize it. */
+struct vtabi_key_slot {
+    uint8_t digest[BASE_DIGEST_LEN];
+    uint64_t value;
+};
+/* The keys of the rows or partitions that one statement has updated. Zero-initialize it. */
 struct vtabi_key_set {
-    uint8_t (*slots)[BASE_DIGEST_LEN]; /* open addressing; a free slot is all zeros */
+    struct vtabi_key_slot *slots; /* open addressing; a free slot is all zeros */
     size_t count, cap;
 };
 /* Adds a key and sets *is_new. Returns NOMEM on failure. */
 BASE_MUST int vtabi_key_set_add(struct vtabi_key_set *set, struct base_slice key, bool *is_new);
+/* Returns the number stored for one column of a key, adding it as 0 if it is absent. The pointer is
+ * valid until the next call on the set. Returns NULL if memory is exhausted. */
+uint64_t *vtabi_key_set_get_value(struct vtabi_key_set *set, struct base_slice key, int column);
 /* Frees the memory and leaves an empty set. */
 void vtabi_key_set_clear(struct vtabi_key_set *set);
 

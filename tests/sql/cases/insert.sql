@@ -53,3 +53,15 @@ SELECT * FROM r WHERE a = 'n';
 INSERT INTO r(a, c, v) VALUES ('ret', 1, 2) RETURNING a, c, v;
 .like
 INSERT INTO r VALUES ('x', 1, 1, 'no') ON CONFLICT DO NOTHING;
+-- SQLite would return an ignored row, so the statement fails instead and leaves nothing.
+CREATE VIRTUAL TABLE claims USING ringlet(keyspace='lab', k INT PRIMARY KEY, v INT);
+INSERT OR IGNORE INTO claims VALUES (1, 1) RETURNING k, v;
+INSERT OR IGNORE INTO claims VALUES (1, 2) RETURNING k, v;
+BEGIN;
+INSERT OR IGNORE INTO claims VALUES (2, 2), (NULL, 2) RETURNING k, v;
+COMMIT;
+-- The RETURNING clause of a statement that fires a trigger does not matter.
+CREATE TABLE requests(k);
+CREATE TRIGGER claim AFTER INSERT ON requests BEGIN INSERT OR IGNORE INTO claims VALUES (new.k, 3); END;
+INSERT INTO requests VALUES (1) RETURNING k;
+SELECT k, v FROM claims WHERE k IN (1, 2);

@@ -151,6 +151,8 @@ class WriteBuilder(QueryBuilder):
         other = self.pick(table.regular)
         if self.random() < 0.3 and not other.static:
             assignments += optional(f", {other.name} = {convert(other, literal(self.pick(other.values + [None])))}")
+        if self.schema.features.uses_cql and table.kind != LOCAL:  # A row without values moves only with a given TTL.
+            assignments += ringlet_only(", ttl = 0")
         return WRITE, f"UPDATE{conflict} {table.name} SET {assignments} WHERE {where}"
 
     def update_from(self, table):
