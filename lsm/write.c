@@ -10,8 +10,8 @@
 #include "lsm/memtable/memtable.h"
 #include "lsm/store_private.h"
 
-int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t position,
-               struct base_err *err)
+/* Records that the table's memtable is about to get a mutation from the log at `position`. */
+static void note_position(struct lsm_table *table, uint64_t position)
 {
     struct lsmi_memtable *mt = table->memtable;
     if (position == 0) {
@@ -21,8 +21,14 @@ int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t 
         while (position < from && !atomic_compare_exchange_weak(&mt->log_from, &from, position))
             ;
     }
+}
+
+int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t position,
+               struct base_err *err)
+{
+    note_position(table, position);
     atomic_fetch_add_explicit(&table->writes, 1, memory_order_relaxed);
-    return lsmi_memtable_apply(mt, m, err);
+    return lsmi_memtable_apply(table->memtable, m, err);
 }
 
 /* Background syncs. */
@@ -157,15 +163,73 @@ static int wait_for_space(struct lsm_store *store, uint64_t timeout_ns, struct b
     }
 }
 
-/* Every mutation decodes, its table is open, and there are as many as said. Under switch_lock. */
+/* An SQL transaction has one mutation per row, and a partition's mutations may lie anywhere in the
+ * group. To publish them together, they are chained in buckets by the top bits of their token. A
+ * bucket lies within one memtable shard, and usually holds few partitions. */
+enum { INLINE_ENTRIES = 32, BUCKET_BITS_MIN = 3, BUCKET_BITS_MAX = 16 };
+_Static_assert(1 << BUCKET_BITS_MIN >= LSMI_SHARDS_MAX, "a bucket must not span two shards");
+
+struct group_entry {
+    const uint8_t *start;     /* of the encoded mutation */
+    struct lsm_table *table;  /* NULL once the mutation has been applied */
+    struct group_entry *next; /* the next mutation in the bucket */
+};
+
+struct group_index {
+    struct group_entry *entries; /* one per mutation, in the group's order */
+    struct group_entry **tails;  /* the last entry of each bucket */
+    unsigned bucket_bits;
+    struct group_entry inline_entries[INLINE_ENTRIES];
+    struct group_entry *inline_tails[INLINE_ENTRIES];
+};
+
+static void free_index(struct group_index *index)
+{
+    if (index->entries == index->inline_entries)
+        return;
+    free(index->entries);
+    free(index->tails);
+}
+
+/* Prepares an empty index for `count` mutations. Returns false if memory runs out. */
+static bool init_index(struct group_index *index, size_t count)
+{
+    unsigned bits = BUCKET_BITS_MIN;
+    while (bits < BUCKET_BITS_MAX && (size_t)1 << bits < count)
+        bits++;
+    index->bucket_bits = bits;
+    if (count <= INLINE_ENTRIES) {
+        index->entries = index->inline_entries;
+        index->tails = memset(index->inline_tails, 0, sizeof *index->tails << bits);
+        return true;
+    }
+    index->entries = malloc(count * sizeof *index->entries);
+    index->tails = calloc((size_t)1 << bits, sizeof *index->tails);
+    if (index->entries && index->tails)
+        return true;
+    free_index(index);
+    return false;
+}
+
+static void link_entry(struct group_index *index, struct group_entry *entry, struct base_slice pkey)
+{
+    struct group_entry **tail =
+        &index->tails[base_get_be16(pkey.data) >> (16 - index->bucket_bits)];
+    if (*tail)
+        (*tail)->next = entry;
+    *tail = entry;
+}
+
+/* Checks that every mutation decodes, that its table is open, and that there are `count` of them.
+ * Fills the index and *first. The caller holds switch_lock. */
 static int group_check(struct lsm_store *store, struct base_slice group, size_t count,
-                       struct base_mutation *first, struct lsm_table **first_table,
-                       struct base_err *err)
+                       struct group_index *index, struct base_mutation *first, struct base_err *err)
 {
     struct base_reader in = base_reader(group);
     size_t n = 0;
     struct lsm_table *table = NULL;
-    while (base_reader_left(&in)) {
+    for (; base_reader_left(&in); n++) {
+        const uint8_t *start = in.p;
         struct base_mutation m;
         if (!base_mutation_decode(&in, &m) || m.pkey.len <= 8)
             return base_err_set(err, BASE_E_CORRUPT, "write: mutation %zu does not decode", n);
@@ -176,9 +240,11 @@ static int group_check(struct lsm_store *store, struct base_slice group, size_t 
             base_uuid_print(m.table_id, id);
             return base_err_set(err, BASE_E_NOTFOUND, "write: no table with id %s", id);
         }
-        if (n++ == 0) {
+        if (n == 0)
             *first = m;
-            *first_table = table;
+        if (n < count) {
+            index->entries[n] = (struct group_entry){.start = start, .table = table};
+            link_entry(index, &index->entries[n], m.pkey);
         }
     }
     if (n == 0 || n != count)
@@ -186,23 +252,44 @@ static int group_check(struct lsm_store *store, struct base_slice group, size_t 
     return BASE_OK;
 }
 
-/* Apply a group of several; *applied: how many before a failure. */
-static int group_apply(struct lsm_store *store, struct base_slice group, uint64_t position,
-                       size_t *applied, struct base_err *err)
+/* Applies `first` and the later mutations of its table in its bucket as one memtable batch, and
+ * adds their number to *applied. */
+static int apply_bucket(struct base_slice group, struct group_entry *first, uint64_t position,
+                        size_t *applied, struct base_err *err)
 {
-    struct base_reader in = base_reader(group);
-    struct lsm_table *table = NULL;
+    struct lsm_table *table = first->table;
+    struct lsmi_mt_batch batch = {0};
+    size_t count = 0;
     int rc = BASE_OK;
-    *applied = 0;
-    while (rc == BASE_OK && base_reader_left(&in)) {
+    note_position(table, position);
+    for (struct group_entry *entry = first; entry && rc == BASE_OK; entry = entry->next) {
+        if (entry->table != table)
+            continue;
+        struct base_reader in =
+            base_reader(base_slice(entry->start, (size_t)(group.data + group.len - entry->start)));
         struct base_mutation m;
         bool ok = base_mutation_decode(&in, &m);
         BASE_ASSERT(ok); /* group_check saw it */
-        if (!table || !base_uuid_equal(table->id, m.table_id))
-            table = lsmi_table_lookup(store, m.table_id);
-        rc = lsmi_apply(table, &m, position, err);
-        *applied += rc == BASE_OK;
+        if (entry == first)
+            batch = lsmi_mt_batch_begin(table->memtable, m.pkey);
+        rc = lsmi_mt_batch_add(&batch, &m, err);
+        count += rc == BASE_OK;
+        entry->table = NULL;
     }
+    lsmi_mt_batch_publish(&batch);
+    atomic_fetch_add_explicit(&table->writes, count, memory_order_relaxed);
+    *applied += count;
+    return rc;
+}
+
+/* Applies a group of several mutations. *applied counts those that succeeded. */
+static int group_apply(struct base_slice group, size_t count, struct group_index *index,
+                       uint64_t position, size_t *applied, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        if (index->entries[i].table)
+            rc = apply_bucket(group, &index->entries[i], position, applied, err);
     return rc;
 }
 
@@ -238,23 +325,28 @@ int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_
         if (rc != BASE_OK)
             return rc;
     }
+    /* No group has more mutations than bytes, so a wrong count cannot cause a huge allocation. */
+    struct group_index index;
+    if (!init_index(&index, mutation_count < group.len ? mutation_count : group.len))
+        return base_err_no_memory(err, "write");
     pthread_rwlock_rdlock(&store->switch_lock);
     struct base_mutation first;
-    struct lsm_table *table = NULL;
     uint64_t position = 0;
     size_t applied = 0;
-    int rc = group_check(store, group, mutation_count, &first, &table, err);
+    int rc = group_check(store, group, mutation_count, &index, &first, err);
     if (rc == BASE_OK && durability != LSM_DURABLE_MEMORY)
         rc = lsmi_log_append(store->log, group, (uint32_t)mutation_count, &position, err);
     else if (rc == BASE_OK)
         rc = lsmi_log_usable(store->log, err);
     if (rc == BASE_OK) {
-        rc = mutation_count == 1 ? lsmi_apply(table, &first, position, err)
-                                 : group_apply(store, group, position, &applied, err);
+        rc = mutation_count == 1
+                 ? lsmi_apply(index.entries[0].table, &first, position, err)
+                 : group_apply(group, mutation_count, &index, position, &applied, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             group_failed(store, position, applied, err);
     }
     pthread_rwlock_unlock(&store->switch_lock);
+    free_index(&index);
     if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))
         lsmi_space_refused(store, err);
     if (BASE_UNLIKELY(rc != BASE_OK))

@@ -1,7 +1,7 @@
 /* The memtable's writing side (lsm/memtable/memtable.h). Reading: source.c.
  *
  * Invariants: 1. a version's seq is greater than its prev's; 2. nothing has a version above the
- * shard's seq but while a mutation is being applied under the write lock; 3. a row whose head is
+ * shard's seq but while a batch is being applied under the write lock; 3. a row whose head is
  * NULL, and a partition without any version, exist for nobody (they are left by a rollback); 4.
  * bytes reachable from a version never change, so readers use them without the lock.
  *
@@ -248,32 +248,61 @@ static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, ui
     return rc;
 }
 
-int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct base_mutation *m,
-                        struct base_err *err)
+struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_slice pkey)
+{
+    struct lsmi_mt_shard *shard = shard_of(mt, pkey);
+    if (mt->shard_count > 1)
+        pthread_rwlock_wrlock(&shard->lock);
+    return (struct lsmi_mt_batch){.mt = mt,
+                                  .shard = shard,
+                                  .seq = atomic_load_explicit(&shard->seq, memory_order_relaxed),
+                                  .size_before = shard->arena.size_bytes};
+}
+
+static int reject_key(const struct base_mutation *m, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CORRUPT, "mutation: a partition key of %zu bytes", m->pkey.len);
+}
+
+int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct base_mutation *m,
+                      struct base_err *err)
 {
     if (m->pkey.len <= 8)
-        return base_err_set(err, BASE_E_CORRUPT, "mutation: a partition key of %zu bytes",
-                            m->pkey.len);
-    struct lsmi_mt_shard *shard = shard_of(mt, m->pkey);
-    bool locks = mt->shard_count > 1;
-    if (locks)
-        pthread_rwlock_wrlock(&shard->lock);
-    size_t size_before = shard->arena.size_bytes;
-    uint64_t seq = atomic_load_explicit(&shard->seq, memory_order_relaxed) + 1;
-    int rc = shard_apply(mt, shard, seq, m);
-    if (rc == BASE_OK)
-        atomic_store_explicit(&shard->seq, seq, memory_order_release);
-    else
-        unapply(shard, seq, m);
-    size_t grown = shard->arena.size_bytes - size_before;
-    if (locks)
+        return reject_key(m, err);
+    BASE_ASSERT(shard_of(batch->mt, m->pkey) == batch->shard);
+    int rc = shard_apply(batch->mt, batch->shard, batch->seq + 1, m);
+    if (rc != BASE_OK) {
+        unapply(batch->shard, batch->seq + 1, m);
+        return base_err_set(err, rc, "memtable: %s", base_err_words(rc));
+    }
+    batch->seq++;
+    return BASE_OK;
+}
+
+void lsmi_mt_batch_publish(struct lsmi_mt_batch *batch)
+{
+    struct lsmi_memtable *mt = batch->mt;
+    struct lsmi_mt_shard *shard = batch->shard;
+    atomic_store_explicit(&shard->seq, batch->seq, memory_order_release);
+    size_t grown = shard->arena.size_bytes - batch->size_before;
+    if (mt->shard_count > 1)
         pthread_rwlock_unlock(&shard->lock);
     if (grown) {
         atomic_fetch_add_explicit(&mt->size_bytes, grown, memory_order_relaxed);
         if (mt->size_total)
             atomic_fetch_add_explicit(mt->size_total, grown, memory_order_relaxed);
     }
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "memtable: %s", base_err_words(rc));
+}
+
+int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct base_mutation *m,
+                        struct base_err *err)
+{
+    if (m->pkey.len <= 8)
+        return reject_key(m, err);
+    struct lsmi_mt_batch batch = lsmi_mt_batch_begin(mt, m->pkey);
+    int rc = lsmi_mt_batch_add(&batch, m, err);
+    lsmi_mt_batch_publish(&batch);
+    return rc;
 }
 
 void lsmi_memtable_rollback(struct lsmi_memtable *mt, uint64_t seq)

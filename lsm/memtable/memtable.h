@@ -94,6 +94,23 @@ void lsmi_memtable_release(struct lsmi_memtable *mt);
 /* All of it or, on failure, nothing. CORRUPT (rows that do not decode), NOMEM, LIMIT. */
 BASE_MUST int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct base_mutation *m,
                                   struct base_err *err);
+/* A batch applies several mutations of one shard so that a reader sees all of them or none. It
+ * holds the shard's write lock from lsmi_mt_batch_begin to lsmi_mt_batch_publish, so the caller
+ * must not block or use the memtable in another way between them. */
+struct lsmi_mt_batch {
+    struct lsmi_memtable *mt;
+    struct lsmi_mt_shard *shard;
+    uint64_t seq;       /* of the last mutation that was added */
+    size_t size_before; /* of the shard's arena, in bytes */
+};
+/* Begins a batch in the shard of `pkey`, which must not be empty. */
+struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_slice pkey);
+/* Adds a mutation that belongs to the batch's shard. Fails like lsmi_memtable_apply; the earlier
+ * mutations then stay in the batch. */
+BASE_MUST int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct base_mutation *m,
+                                struct base_err *err);
+/* Makes the mutations visible and ends the batch. */
+void lsmi_mt_batch_publish(struct lsmi_mt_batch *batch);
 /* shard_count 1 only: take back everything after `seq`. */
 void lsmi_memtable_rollback(struct lsmi_memtable *mt, uint64_t seq);
 void lsmi_memtable_count(struct lsmi_memtable *mt, uint64_t *partitions, uint64_t *rows);
