@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "net/net.h"
 
 struct driver_told *driver_told_new(void)
@@ -234,6 +235,25 @@ static size_t next_replica(const struct driver_cluster *cluster, const struct dr
             return at;
     }
     return DRIVER_NOBODY;
+}
+
+uint64_t driver_cluster_hash_down_replicas(const struct driver_cluster *cluster,
+                                           struct base_slice keyspace, int64_t token)
+{
+    const struct driver_told *told = cluster->told;
+    const struct driver_replication *replication = told ? replication_of(told, keyspace) : NULL;
+    uint16_t replicas[32];
+    if (!replication)
+        return 0;
+    size_t count =
+        driver_ring_replicas(&told->ring, replication, token, replicas, BASE_COUNT(replicas));
+    uint64_t hash = 0;
+    for (size_t i = 0; i < count; i++) {
+        const uint16_t host = cluster->host_of[replicas[i]];
+        if (!cluster->hosts[host].is_up)
+            hash += base_checksum(&host, sizeof host); /* a sum, because the order is irrelevant */
+    }
+    return hash;
 }
 
 /* Of each other centre `remote_max` nodes, counted from its first. */

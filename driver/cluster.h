@@ -86,6 +86,11 @@ size_t driver_cluster_next(struct driver_cluster *cluster, struct driver_route *
 /* When nobody is up: all that may be asked, up to `max` of them. */
 size_t driver_cluster_down(const struct driver_cluster *cluster, const struct driver_route *route,
                            uint16_t *out, size_t max);
+/* Returns a hash of the set of those replicas of `token` that are not known to be up. With
+ * NetworkTopologyStrategy, only the nearest data center counts. Returns 0 if the set is empty, or
+ * if the ring or the keyspace is unknown. */
+uint64_t driver_cluster_hash_down_replicas(const struct driver_cluster *cluster,
+                                           struct base_slice keyspace, int64_t token);
 bool driver_cluster_is_tried(const struct driver_route *route, size_t host);
 
 /* It answered: a connection is open. */

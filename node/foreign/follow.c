@@ -1,11 +1,13 @@
 /* The cluster, as it changes (driver/control.h, driver/probes.h).
  *
- * 1. Nothing here waits, but for the first node that answers when none is known to.
+ * 1. Nothing here waits, but for the first node that answers when none is known to, and
+ *    nodei_foreign_await_ring.
  * 2. One thread follows at a time; the others pass by.
  * 3. The control connection is an ordinary one that was idle, and taken some time after the first
  *    answer: discovery stands before none, and a program that asks one thing does without. */
 #include <poll.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/log.h"
 #include "node/client.h"
@@ -15,6 +17,8 @@ enum {
     FIND_MS = 5000,
     SLICE_MS = 100,
     UNTOLD_MS = 1000,
+    RING_WAIT_MS = 1000,
+    RING_POLL_US = 500,
     NEWS_MAX = 1000, /* at a time */
     BRIEF_MS = 100   /* a program that is done by then follows nothing */
 };
@@ -147,6 +151,29 @@ void nodei_foreign_follow(struct nodei_foreign *f)
     take_news(f, now_ms);
     probe(f, now_ms);
     pthread_mutex_unlock(&f->follow_mutex);
+}
+
+static bool knows_ring(struct nodei_foreign *f)
+{
+    pthread_mutex_lock(&f->wires.mutex);
+    const bool known = f->cluster.told != NULL;
+    pthread_mutex_unlock(&f->wires.mutex);
+    return known;
+}
+
+void nodei_foreign_await_ring(struct nodei_foreign *f, const struct node_session *session)
+{
+    if (atomic_load_explicit(&f->has_awaited_ring, memory_order_relaxed))
+        return;
+    const uint64_t now_ms = nodei_foreign_ms(f);
+    atomic_store(&f->used_ms, now_ms - BRIEF_MS); /* ends the initial delay of discovery */
+    while (!knows_ring(f) && nodei_foreign_ms(f) - now_ms < RING_WAIT_MS) {
+        if (nodei_interrupted(session))
+            return;
+        nodei_foreign_follow(f);
+        usleep(RING_POLL_US);
+    }
+    atomic_store(&f->has_awaited_ring, true);
 }
 
 void nodei_foreign_unfollow(struct nodei_foreign *f)

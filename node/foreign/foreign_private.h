@@ -131,6 +131,10 @@ struct nodei_batch_limits {  /* from system_views.settings; sizes in bytes, SIZE
     bool is_ringlet;             /* the server measures a batch by its encoded mutations */
     uint64_t expires_ms;         /* nodei_foreign_ms */
 };
+struct nodei_cached_probe { /* an availability probe that did not return UNAVAILABLE */
+    uint64_t key;        /* hash of the keyspace, the level and the replicas that seem to be down */
+    uint64_t expires_ms; /* nodei_foreign_ms */
+};
 BASE_MUST int nodei_foreign_check_available(struct node_session *session,
                                             const struct base_table *table, struct base_slice pkey,
                                             int consistency, struct nodei_availability *out,
@@ -164,7 +168,9 @@ struct nodei_foreign {
     struct driver_cluster cluster;        /* its nodes */
     struct nodei_prepared *prepared[256]; /* by text */
     size_t prepared_count;
-    struct nodei_batch_limits batch_limits; /* cached; under the mutex of `wires` */
+    struct nodei_batch_limits batch_limits;      /* cached; under the mutex of `wires` */
+    struct nodei_cached_probe cached_probes[64]; /* under the mutex of `wires` */
+    atomic_bool has_probed;                      /* write_checks.c has sent a probe */
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
     /* follow.c: */
@@ -173,6 +179,7 @@ struct nodei_foreign {
     struct driver_probes probes;
     _Atomic uint64_t followed_ms;
     _Atomic uint64_t used_ms; /* when a table's statement was answered first; 0: not yet */
+    atomic_bool has_awaited_ring;
     /* schema.c: */
     atomic_bool has_new_schema;
     atomic_size_t schema_host; /* who has the newest; DRIVER_NOBODY: all the same */
@@ -202,6 +209,9 @@ static inline uint64_t nodei_foreign_ms(const struct nodei_foreign *f)
     return base_clock_mono(f->node->clock).ns / 1000000u;
 }
 void nodei_foreign_follow(struct nodei_foreign *f);
+/* Starts discovery at once, and waits until the ring is known, a second has passed or the session
+ * is interrupted. Returns immediately after one call has completed. */
+void nodei_foreign_await_ring(struct nodei_foreign *f, const struct node_session *session);
 /* Nobody is known to answer: ask all, and take the first that does. UNAVAILABLE, INTERRUPTED. */
 BASE_MUST int nodei_foreign_find(struct nodei_foreign *f, struct nodei_wanted *wanted, size_t *host,
                                  struct base_err *err);

@@ -1,13 +1,16 @@
 /* Early checks of buffered writes against a native protocol server (node/session/write_checks.h):
  * a read that probes availability, the server's limits for one logged batch, and the reuse of
  * deleted counters. */
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/row/counter_add.h"
 #include "base/row/mutation.h"
+#include "base/type/key.h"
 #include "node/client.h"
 #include "node/foreign/foreign_private.h"
 #include "node/session/session.h"
 
+#define PROBE_TTL_MS 1000u
 #define LIMITS_TTL_MS 5000u
 /* Smaller batches are not worth a query for the limits: Cassandra counts them in whole KiB. */
 #define SMALL_BATCH_SIZE 1024u
@@ -53,19 +56,71 @@ static int probe_partition(struct node_session *session, const struct base_table
     return rc;
 }
 
+/* Returns the cache entry for `key`, or else one that has expired, or else NULL. The caller holds
+ * the mutex of f->wires. */
+static struct nodei_cached_probe *find_probe(struct nodei_foreign *f, uint64_t key, uint64_t now_ms)
+{
+    struct nodei_cached_probe *expired = NULL;
+    for (size_t i = 0; i < BASE_COUNT(f->cached_probes); i++) {
+        struct nodei_cached_probe *entry = &f->cached_probes[i];
+        if (entry->key == key)
+            return entry;
+        if (!expired && entry->expires_ms <= now_ms)
+            expired = entry;
+    }
+    return expired;
+}
+
+/* A probe for each row would be too slow, so one probe stands for all partitions of the keyspace
+ * that lack the same replicas as far as this client knows. A healthy cluster thus needs one probe
+ * per keyspace. No probe is sent while the cache is full, which bounds their rate. */
+static bool needs_probe(struct nodei_foreign *f, const struct base_table *table,
+                        struct base_slice pkey, int consistency, uint64_t *key)
+{
+    const uint64_t now_ms = nodei_foreign_ms(f);
+    pthread_mutex_lock(&f->wires.mutex);
+    const uint64_t down =
+        driver_cluster_hash_down_replicas(&f->cluster, table->keyspace, base_token_get(pkey.data));
+    *key = base_checksum_seeded(table->keyspace.data, table->keyspace.len,
+                                down + (uint64_t)consistency);
+    const struct nodei_cached_probe *entry = find_probe(f, *key, now_ms);
+    const bool needed = entry && entry->expires_ms <= now_ms;
+    pthread_mutex_unlock(&f->wires.mutex);
+    return needed;
+}
+
+static void cache_probe(struct nodei_foreign *f, uint64_t key)
+{
+    const uint64_t now_ms = nodei_foreign_ms(f);
+    pthread_mutex_lock(&f->wires.mutex);
+    struct nodei_cached_probe *entry = find_probe(f, key, now_ms);
+    if (entry)
+        *entry = (struct nodei_cached_probe){.key = key, .expires_ms = now_ms + PROBE_TTL_MS};
+    pthread_mutex_unlock(&f->wires.mutex);
+}
+
 int nodei_foreign_check_available(struct node_session *session, const struct base_table *table,
                                   struct base_slice pkey, int consistency,
                                   struct nodei_availability *out, struct base_err *err)
 {
-    /* One probe stands for the whole keyspace, because a probe for each row would be too slow. */
+    struct nodei_foreign *f = session->node->foreign;
+    out->all_partitions = false;
     out->cluster_size_max = session->node->settings.transaction_size_max;
     if (consistency == BASE_CL_ANY)
         return BASE_OK;
+    /* The first write is probed in any case, so a program that writes one row needs no ring. */
+    if (atomic_load_explicit(&f->has_probed, memory_order_relaxed))
+        nodei_foreign_await_ring(f, session);
+    uint64_t key;
+    if (!needs_probe(f, table, pkey, consistency, &key))
+        return BASE_OK;
     struct base_err cause = {0};
     int rc = probe_partition(session, table, pkey, consistency, &cause);
+    atomic_store(&f->has_probed, true);
     /* Other errors, such as a missing SELECT permission, do not predict that the write fails. */
     if (rc == BASE_E_UNAVAILABLE || rc == BASE_E_INTERRUPTED)
         return base_err_set(err, rc, "%s", cause.text);
+    cache_probe(f, key);
     return BASE_OK;
 }
 
