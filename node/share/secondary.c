@@ -8,7 +8,9 @@
  *     never sees a part of a transaction and no read is open when the store is closed.
  *  3. `is_idle` means that no process held the directory's lock after `head` was read. The files
  *     then cannot change before the catalog does. */
+#include <errno.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/fs.h"
@@ -29,6 +31,8 @@ struct nodei_secondary {
     struct base_file *catalog_file;
     struct cat_file_head head; /* of the catalog, before loading */
     bool is_idle;
+    char catalog_path[NODEI_PATH_LEN_MAX];
+    struct stat catalog_stat; /* identifies the file that was opened */
 };
 
 struct nodei_secondary *nodei_secondary_new(void)
@@ -99,10 +103,12 @@ static struct node *new_node(const struct node *reader)
 static int open_catalog(struct nodei_secondary *s, struct base_err *err)
 {
     struct node *node = s->node;
-    char path[NODEI_PATH_LEN_MAX];
+    char *path = s->catalog_path;
     bool is_locked = true;
-    if (snprintf(path, sizeof path, "%s/catalog/data.mdb", node->dir) >= (int)sizeof path)
+    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/catalog/data.mdb", node->dir) >= NODEI_PATH_LEN_MAX)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
+    if (stat(path, &s->catalog_stat) != 0) /* opening the file reports the cause */
+        s->catalog_stat = (struct stat){0};
     int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &s->catalog_file, err);
     if (rc == BASE_OK)
         rc = cat_file_read_head(s->catalog_file, path, &s->head, err);
@@ -165,6 +171,26 @@ static bool has_catalog_changed(const struct nodei_secondary *s)
     return cat_file_has_changed(s->catalog_file, &s->head);
 }
 
+/* Returns an error if the loaded catalog is no longer the file at its path, as after a restore from
+ * a backup. Loading again would not be enough: the reader has cached a schema, and the epochs of
+ * the new directory say nothing about it. */
+static int check_not_replaced(const struct nodei_secondary *s, struct base_err *err)
+{
+    struct stat now;
+    if (!s->node)
+        return BASE_OK;
+    const bool is_replaced =
+        stat(s->catalog_path, &now) == 0
+            ? now.st_dev != s->catalog_stat.st_dev || now.st_ino != s->catalog_stat.st_ino
+            : errno == ENOENT;
+    if (!is_replaced)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_IO,
+                        "cannot read data directory %s: it was replaced or removed after it was "
+                        "opened; close this process's connections to it and open them again",
+                        s->node->dir);
+}
+
 /* Makes one attempt. *retry is set if a failure may be due to a concurrent writer. */
 static int try_load(struct nodei_secondary *s, const struct node *reader, bool *retry,
                     struct base_err *err)
@@ -219,6 +245,9 @@ static int load(struct nodei_secondary *s, const struct node *reader, struct bas
 /* Brings the instance up to date. The caller holds the lock exclusively. */
 static int refresh(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
 {
+    int rc = check_not_replaced(s, err);
+    if (rc != BASE_OK)
+        return rc;
     if (s->node && (s->is_idle || lsm_catch_up(s->node->store, err) == BASE_OK) &&
         !has_catalog_changed(s)) {
         if (s->node->has_unbuilt_views)
@@ -253,12 +282,14 @@ int nodei_secondary_answer(struct nodei_secondary *s, const struct node *reader,
                            const struct base_slice *parts, size_t count, struct base_buf *answer,
                            struct base_err *err)
 {
-    int rc = BASE_OK;
+    int rc;
     pthread_rwlock_rdlock(&s->lock);
     if (!s->node || !s->is_idle || has_catalog_changed(s)) {
         pthread_rwlock_unlock(&s->lock);
         pthread_rwlock_wrlock(&s->lock);
         rc = refresh(s, reader, err);
+    } else {
+        rc = check_not_replaced(s, err);
     }
     if (rc == BASE_OK)
         rc = nodei_answer_locally(s->node, parts, count, answer, err);
