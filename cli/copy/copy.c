@@ -150,6 +150,9 @@ static const char *const caveat_texts[CLI_CAVEAT_COUNT] = {
                             "CQL does not report the TTL of a row marker",
     [CLI_CAVEAT_ALL_EXPIRE] = "all values expire, and the copied row expires with the last of them "
                               "because CQL does not report the TTL of a row marker",
+    [CLI_CAVEAT_MARKER_ASSUMED] =
+        "the copy has a row marker, which keeps the row when its values are deleted, because CQL "
+        "does not report whether the original has one",
     [CLI_CAVEAT_TARGET_MARKER] =
         "the TTL of the row marker was not compared, because CQL does not report it",
     [CLI_CAVEAT_RETIMED] = "the values are equal, but the target has later write times because it "

@@ -52,6 +52,7 @@ enum cli_copy_caveat {
     CLI_CAVEAT_TARGET_ELEMENTS, /* the target does not report them */
     CLI_CAVEAT_KEY_ONLY,        /* unknown row marker and no cells: copied as permanent */
     CLI_CAVEAT_ALL_EXPIRE,      /* unknown row marker, assumed to expire with the last cell */
+    CLI_CAVEAT_MARKER_ASSUMED,  /* unknown row marker, assumed to exist and to be permanent */
     CLI_CAVEAT_TARGET_MARKER,   /* the marker decides the row's life, but cannot be read back */
     CLI_CAVEAT_RETIMED,         /* equal values, but the target has later write times */
     CLI_CAVEAT_COUNT

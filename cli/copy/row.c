@@ -165,9 +165,11 @@ static void count_caveats(struct cli_row_copy *copy, const struct both_rows *row
     const struct row_times *times = &rows->source_times;
     copy->caveats[CLI_CAVEAT_SOURCE_ELEMENTS] += times->has_untimed;
     copy->caveats[CLI_CAVEAT_TARGET_ELEMENTS] += rows->target_times.has_untimed;
-    if (!has_marker(copy, &rows->source) || times->has_permanent)
+    if (!has_marker(copy, &rows->source))
         return;
-    if (rows->source.row_ts == BASE_TS_UNKNOWN)
+    if (times->has_permanent)
+        copy->caveats[CLI_CAVEAT_MARKER_ASSUMED] += rows->source.row_ts == BASE_TS_UNKNOWN;
+    else if (rows->source.row_ts == BASE_TS_UNKNOWN)
         copy->caveats[times->has_cells ? CLI_CAVEAT_ALL_EXPIRE : CLI_CAVEAT_KEY_ONLY]++;
     else if (has_marker(copy, &rows->target) && rows->target.row_ts == BASE_TS_UNKNOWN)
         copy->caveats[CLI_CAVEAT_TARGET_MARKER]++;
