@@ -414,7 +414,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
 int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
 {
     for (struct vtabi_link *link = host->links; link; link = link->next)
-        if (link->cursor_count || link->joined_count)
+        if (link->cursor_count || link->joined_count || vtabi_txn_has_reads(link))
             return base_err_set(err, BASE_E_BUSY,
                                 "%s is in use by a running statement or an open transaction",
                                 link->dir);

@@ -521,7 +521,11 @@ static int module_begin(sqlite3_vtab *vtab)
 static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    int rc = BASE_LIKELY(table->may_write) ? SQLITE_OK : check_write(table);
+    if (BASE_LIKELY(table->may_write))
+        return vtabi_update(vtab, argc, argv, rowid);
+    int rc = check_write(table);
+    if (rc == SQLITE_OK)
+        rc = vtabi_txn_begin_created(vtab);
     return rc == SQLITE_OK ? vtabi_update(vtab, argc, argv, rowid) : rc;
 }
 

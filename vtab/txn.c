@@ -5,7 +5,8 @@
  * 2. After a COMMIT that ended in SQLITE_BUSY, COMMIT calls xSync again for every table: a round of
  *    counting begins when a table that was counted comes again. Applying twice does nothing the
  *    second time.
- * 3. A created table takes part without xBegin.
+ * 3. A created table takes part without xBegin, and gets no xRollbackTo until it has been told of a
+ *    savepoint.
  * 4. A savepoint is announced to each table separately, when it is opened or when the table joins,
  *    and a joining table hears only of the innermost one. A level at or below one that is known
  *    must not be set again. xRollbackTo may name a level that was never announced: the session then
@@ -41,14 +42,39 @@ static void forget_ended_reads(struct vtabi_host *host)
             forget_reads(link);
 }
 
+bool vtabi_txn_has_reads(struct vtabi_link *link)
+{
+    forget_ended_reads(link->host);
+    return link->recorded >= NODE_READS_TRANSACTION;
+}
+
+/* One commit cannot validate reads in one store and write to another atomically. The transaction
+ * is about to use a transactional table of `link` if `is_transactional`, else to write to it. */
+static int check_single_store(const struct vtabi_link *link, bool is_transactional,
+                              struct base_err *err)
+{
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
+        const bool is_used = other->joined_count || other->recorded >= NODE_READS_TRANSACTION;
+        if (other != link &&
+            (is_transactional ? is_used : other->recorded == NODE_READS_TRANSACTION))
+            return base_err_set(err, BASE_E_INVALID,
+                                "a transaction that uses transactional tables cannot span both %s "
+                                "and %s: split it, or if they are the same cluster, spell its "
+                                "address the same way",
+                                other->dir, link->dir);
+    }
+    return BASE_OK;
+}
+
 int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link = table->link;
     if (table->joined)
         return BASE_OK;
-    forget_ended_reads(link->host);
     vtabi_txn_end_statement(link);
-    int rc = node_txn_begin(link->session, err);
+    int rc = check_single_store(link, vtabi_txn_has_reads(link), err);
+    if (rc == BASE_OK)
+        rc = node_txn_begin(link->session, err);
     if (rc != BASE_OK)
         return rc;
     if (link->joined_count++ == 0) {
@@ -93,18 +119,6 @@ static int enlist(struct vtabi_link *link, struct base_err *err)
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
 }
 
-/* One commit cannot validate reads in two stores atomically. */
-static int check_single_store(const struct vtabi_link *link, struct base_err *err)
-{
-    for (const struct vtabi_link *other = link->host->links; other; other = other->next)
-        if (other != link && other->recorded >= NODE_READS_TRANSACTION)
-            return base_err_set(err, BASE_E_INVALID,
-                                "a transaction cannot use transactional tables of both %s and %s: "
-                                "if they are the same cluster, spell its address the same way",
-                                other->dir, link->dir);
-    return BASE_OK;
-}
-
 int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 {
     struct vtabi_link *link = arg;
@@ -119,7 +133,7 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
         return BASE_OK;
     }
     vtabi_txn_end_statement(link);
-    int rc = check_single_store(link, err);
+    int rc = check_single_store(link, true, err);
     if (rc == BASE_OK && !link->joined_count && writes)
         rc = enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
     if (rc != BASE_OK)
@@ -142,6 +156,20 @@ int vtabi_txn_begin(sqlite3_vtab *vtab)
     if (rc == BASE_OK)
         rc = vtabi_txn_join(table, &err);
     return vtabi_fail(vtab, rc, &err);
+}
+
+int vtabi_txn_begin_created(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    if (sqlite3_get_autocommit(table->host->db))
+        return SQLITE_OK;
+    /* INSERT ... SELECT opens a statement savepoint, which is announced to the table (fact 3). */
+    return vtabi_fail(vtab,
+                      vtabi_exec(table->host->db, &err,
+                                 "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
+                                 table->schema, table->name, BASE_SLICE_ARG(table->columns[0])),
+                      &err);
 }
 
 int vtabi_txn_sync(sqlite3_vtab *vtab)

@@ -503,6 +503,11 @@ void vtabi_txn_leave(struct vtabi_table *table);
 BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
 /* Discards the reads that an autocommit SELECT has recorded. Call it when the statement ends. */
 void vtabi_txn_end_statement(struct vtabi_link *link);
+/* Returns true if the current SQL transaction has read a transactional table of the link. */
+bool vtabi_txn_has_reads(struct vtabi_link *link);
+/* Stands in for xBegin before the first write to a table that the transaction has created. Returns
+ * an SQLite result code. */
+int vtabi_txn_begin_created(sqlite3_vtab *vtab);
 /* Registers the module ringlet_enlist. Returns an SQLite result code. */
 int vtabi_txn_register(struct vtabi_host *host);
 int vtabi_txn_begin(sqlite3_vtab *vtab);

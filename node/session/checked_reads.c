@@ -6,8 +6,8 @@
  * Invariants:
  *  1. Everything that a transaction has read by partition key was true at one moment: that of its
  *     last read, or of its commit if it writes.
- *  2. After a conflict nothing more is read or written until the transaction ends. If the end is
- *     not known (NODE_READS_UNKNOWN_START), the record is discarded instead.
+ *  2. After a conflict nothing more is read or written until the transaction ends. If the end
+ *     cannot be learned (NODE_READS_UNKNOWN_START), the record is discarded instead.
  *  3. A read is recorded as it would be sent to a replica, without filters and column selection.
  *     Rows that the statement did not return may therefore cause a conflict.
  *  4. A scan cannot be part of an atomic round, so only an autocommit statement may scan. Its
@@ -90,10 +90,22 @@ int nodei_prepare_access(struct node_session *session, const struct base_table *
     return rc;
 }
 
+/* Returns true for a transactional table and for a materialized view of one. */
+static bool shows_transactional_rows(struct node_session *session, const struct base_table *table)
+{
+    if (!table->view)
+        return table->options.transactional;
+    struct base_schema *schema = node_schema(session->node);
+    const struct base_table *base = base_schema_table_by_id(schema, table->view->table_id);
+    const bool is_transactional = base && base->options.transactional;
+    base_schema_release(schema);
+    return is_transactional;
+}
+
 int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
                            const char *operation, struct base_err *err)
 {
-    if (table && !table->options.transactional)
+    if (table && !shows_transactional_rows(session, table))
         return BASE_OK;
     int rc = notify_owner(session, false, err);
     if (rc != BASE_OK || !(is_explicit(session->read_scope) || session->txn.open))
@@ -367,7 +379,12 @@ static int note_failure(struct node_session *session, int rc, struct base_err *e
                           "the end of the previous transaction could not be detected, and its "
                           "reads count towards the limit: ROLLBACK, and run this one again");
     session->checked->conflict |= rc == BASE_E_CONFLICT;
-    if (may_be_stale && rc == BASE_E_CONFLICT)
+    if (!may_be_stale || rc != BASE_E_CONFLICT)
+        return rc;
+    /* An owner that prepares for a write learns when the transaction ends. */
+    if (session->read_scope == NODE_READS_UNKNOWN_START)
+        (void)notify_owner(session, true, NULL);
+    if (!session->txn.open)
         node_txn_forget_reads(session);
     return rc;
 }
@@ -479,21 +496,35 @@ size_t nodei_count_partitions_with_reads(const struct node_session *session,
     return total;
 }
 
-int nodei_write_checked(struct node_session *session, const struct base_write *write,
-                        struct base_err *err)
+/* Validates all reads. The last round also applies `write` if `applies` is set. */
+static int validate_reads(struct node_session *session, const struct base_write *write,
+                          bool applies, struct base_err *err)
 {
     struct base_buf page;
     if (session->checked->conflict)
         return conflict(err);
     base_buf_init(&page, PAGE_MAX);
     int rc = session->checked->scans.count ? validate_scans(session, write, &page, err) : BASE_OK;
-    /* A round may apply its mutations more than once, which counters do not tolerate. */
-    const bool in_round = session->checked->partitions.count && !session->txn.counts;
     if (rc == BASE_OK && session->checked->partitions.count)
-        rc = carry_out(session, NULL, (struct base_slice){0}, in_round ? write : NULL, &page, err);
-    if (rc == BASE_OK && !in_round)
-        rc = nodei_txn_send(session, write, err);
+        rc = carry_out(session, NULL, (struct base_slice){0}, applies ? write : NULL, &page, err);
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     base_buf_fini(&page);
     return rc;
+}
+
+int nodei_validate_reads(struct node_session *session, const struct base_write *write,
+                         struct base_err *err)
+{
+    return validate_reads(session, write, false, err);
+}
+
+int nodei_write_checked(struct node_session *session, const struct base_write *write,
+                        struct base_err *err)
+{
+    /* A round may apply its mutations more than once, which counters do not tolerate. */
+    const bool applies = !session->txn.counts;
+    int rc = validate_reads(session, write, applies, err);
+    if (rc != BASE_OK || (applies && session->checked->partitions.count))
+        return rc;
+    return nodei_txn_send(session, write, err);
 }

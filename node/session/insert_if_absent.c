@@ -287,7 +287,7 @@ static int commit_row_by_row(struct node_session *session, const struct base_sch
 {
     const size_t count = session->txn.guard_count;
     size_t written = 0;
-    int rc = BASE_OK;
+    int rc = nodei_has_checked_reads(session) ? nodei_validate_reads(session, what, err) : BASE_OK;
     while (rc == BASE_OK && written < count) {
         const struct base_table *table;
         struct target target;

@@ -87,6 +87,8 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     int rc = node->backend->wait(node, session, err);
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
         rc = nodei_prepare_access(session, table, false, &is_checked, err);
+    else if (rc == BASE_OK && BASE_UNLIKELY(table->view != NULL))
+        rc = nodei_refuse_unchecked(session, table, "a materialized view", err);
     if (rc != BASE_OK)
         return rc;
     const struct nodei_backend *backend = node->backend;

@@ -87,7 +87,7 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct base_trans
 BASE_MUST int nodei_prepare_access(struct node_session *session, const struct base_table *table,
                                    bool writes, bool *is_checked, struct base_err *err);
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
- * inside an explicit transaction. `table` is NULL if it is known to be transactional. */
+ * or a view of one inside a transaction. `table` is NULL if it is known to be transactional. */
 BASE_MUST int nodei_refuse_unchecked(struct node_session *session, const struct base_table *table,
                                      const char *operation, struct base_err *err);
 /* All that was read before still holds, and here is more; the transaction's writes are merged in.
@@ -103,6 +103,9 @@ uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
  * BASE_TRANSACTION_PARTITIONS_MAX. Returns 0 if no partition has been read. */
 size_t nodei_count_partitions_with_reads(const struct node_session *session,
                                          const uint64_t *written, size_t count);
+/* Returns CONFLICT if a recorded read has changed. The caller applies `write` afterwards. */
+BASE_MUST int nodei_validate_reads(struct node_session *session, const struct base_write *write,
+                                   struct base_err *err);
 /* Written if all that was read still holds; else CONFLICT. */
 BASE_MUST int nodei_write_checked(struct node_session *session, const struct base_write *write,
                                   struct base_err *err);

@@ -234,6 +234,10 @@ int node_write(struct node_session *session, const struct base_table *table,
         rc = write_plain(session, table, what, err);
     else if (is_checked)
         rc = nodei_evaluate_and_write(session, table, what, current, err);
+    else if (session->txn.open)
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "a condition cannot be held until the end of an SQL transaction: commit "
+                          "first, or use a transactional table");
     else
         rc = write_now(session, table, what, true, current, err);
     if (rc == BASE_OK || rc == BASE_E_CONDITION)

@@ -39,3 +39,13 @@ INSERT INTO misses VALUES (1, 1);
 UPDATE misses SET n = n + 1 WHERE id = 1;
 COMMIT;
 SELECT hits.n, misses.n FROM hits JOIN misses USING (id) WHERE id = 1;
+-- ROLLBACK TO undoes the writes to a table that was created after the savepoint.
+SELECT ringlet_cql('CREATE TABLE lab.late (id int PRIMARY KEY)');
+BEGIN;
+SAVEPOINT a;
+CREATE VIRTUAL TABLE late USING ringlet(lab.late);
+INSERT INTO late VALUES (1);
+SELECT changes();
+ROLLBACK TO a;
+COMMIT;
+SELECT ringlet_cql('SELECT * FROM lab.late');
