@@ -9,9 +9,10 @@
  *     is running the queue.
  *  3. A condition is carried out within its deadline or not at all: past it, before its read, it is
  *     dropped.
- *  4. A message that comes twice is answered as the first time: what the mutation itself wrote does
- *     not make the condition false, and one that was told that its condition does not hold is not
- *     carried out later, when it might (the last JUDGED_MAX are known).
+ *  4. A duplicate message gets the same answer as the original: its own write does not make the
+ *     condition false, and a refused one is not applied later. The last JUDGED_MAX are remembered.
+ *     Finding the mutation in the store is no proof of a duplicate, because two coordinators can
+ *     send the same values with the same timestamp.
  *  5. What the store may still read (the mutation, the command) lives in the condition or in what
  *     it answers.
  *  6. It reads when what several replicas decided before is written, as other reads do.
@@ -77,12 +78,13 @@ struct client {
     /* the local condition's conditions and mutation: they may outlive the caller's */
     uint8_t bytes[];
 };
-struct judged { /* a message whose condition did not hold, or whose write found a later one */
-    struct base_uuid sender;
+struct judged {              /* a condition that was refused or applied */
+    struct base_uuid sender; /* zero for a client of this node */
     uint32_t generation;
     uint64_t id;
     bool refused;
     int64_t newest_us; /* what it found */
+    uint64_t sum;      /* of the mutation as it was written */
 };
 struct repli_conditional {
     struct judged judged[JUDGED_MAX]; /* by id, the latest */
@@ -114,12 +116,23 @@ static struct judged *judged_slot(struct repl *repl, const struct base_message *
                 ->judged[(base_get_le64(message->sender.b) ^ message->id) % JUDGED_MAX];
 }
 
+static uint64_t sum_mutation(const struct condition *c)
+{
+    return base_checksum(c->mutation.data, c->mutation.len);
+}
+
 static void remember(struct repl *repl, const struct condition *c, bool refused, int64_t newest_us)
 {
+    const uint64_t sum = sum_mutation(c);
     if (c->in)
-        *judged_slot(repl, &c->in->message) =
-            (struct judged){c->in->message.sender, c->in->message.generation, c->in->message.id,
-                            refused, newest_us};
+        *judged_slot(repl, &c->in->message) = (struct judged){c->in->message.sender,
+                                                              c->in->message.generation,
+                                                              c->in->message.id,
+                                                              refused,
+                                                              newest_us,
+                                                              sum};
+    else
+        repl->writes->conditional->judged[sum % JUDGED_MAX] = (struct judged){.sum = sum};
 }
 
 /* Has the message come before? NULL: not that we know. */
@@ -130,6 +143,22 @@ static const struct judged *judged_before(struct repl *repl, const struct condit
                    base_uuid_equal(j->sender, c->in->message.sender)
                ? j
                : NULL;
+}
+
+/* Handles a condition that does not hold although its mutation is stored (invariant 4). Sets
+ * *is_duplicate if this request wrote it. Returns INTERNAL if the writer has been forgotten. */
+static int identify_writer(struct repl *repl, struct condition *c, bool *is_duplicate)
+{
+    const struct judged *all = repl->writes->conditional->judged;
+    const uint64_t sum = sum_mutation(c);
+    *is_duplicate = judged_before(repl, c) != NULL;
+    if (*is_duplicate || !c->in)
+        return BASE_OK;
+    for (size_t i = 0; i < JUDGED_MAX; i++)
+        if (all[i].sum == sum && !all[i].refused)
+            return BASE_OK;
+    return base_err_set(&c->store_op.err, BASE_E_INTERNAL,
+                        "an identical write is stored, which may or may not be this one");
 }
 
 static void free_condition(struct condition *c)
@@ -276,15 +305,16 @@ static enum repl_answer step(struct repl *repl, struct condition *c)
         }
         if (rc == BASE_OK && c->epoch < repl->ring->fence)
             rc = base_err_set(&c->store_op.err, BASE_E_STALE, "owners have changed meanwhile");
-        if (rc == BASE_OK && c->judgement.hold) {
-            const uint8_t *as_it_came = c->mutation.data;
+        bool writes = c->judgement.hold;
+        if (rc == BASE_OK && writes) {
             rc = write_later(c, c->judgement.newest_us);
-            if (c->mutation.data != as_it_came)
-                remember(repl, c, false, c->judgement.newest_us);
+            remember(repl, c, false, c->judgement.newest_us);
+        } else if (rc == BASE_OK && c->judgement.ours) {
+            rc = identify_writer(repl, c, &writes);
         }
-        if (rc == BASE_OK && (c->judgement.hold || c->judgement.ours))
+        if (rc == BASE_OK && writes)
             return submit_write(repl, c);
-        condition_end(repl, c, rc, false, false);
+        condition_end(repl, c, rc, false, rc != BASE_OK && c->judgement.ours);
         return REPL_DONE;
     case STAGE_WRITING:
         break;

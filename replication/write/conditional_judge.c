@@ -5,8 +5,8 @@
  *  1. Conditions are judged over live rows at one `now`. Whether the write has happened already is
  *     looked for in all that is stored, for what it wrote may be a tombstone.
  *  2. A row is looked at only if the conditions or the mutation name it.
- *  3. It is the same write only if all of its rows and deletions are there with its timestamp,
- *     which no other write of this node has. */
+ *  3. `ours` is set only if all of the mutation's rows and deletions are stored with its timestamp.
+ *     Another coordinator may have written the same. */
 #include "replication/write/judge.h"
 
 #include "replication/write/write_private.h"

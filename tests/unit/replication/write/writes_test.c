@@ -324,7 +324,7 @@ END_TEST
 
 /* Conditions. */
 
-static void begin_condition(struct wt_write *t, size_t node, int k, const char *v)
+static void build_condition(struct wt_write *t, size_t node, int k, const char *v)
 {
     wt_write_init(t, BASE_CL_ONE);
     wt_add(t, node, k, 1, v, 0);
@@ -336,8 +336,34 @@ static void begin_condition(struct wt_write *t, size_t node, int k, const char *
     ck_assert_int_eq(base_condition_put_row(&t->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
     t->write.what.condition = base_buf_view(&t->condition);
+}
+
+static void begin_condition(struct wt_write *t, size_t node, int k, const char *v)
+{
+    build_condition(t, node, k, v);
     wt_begin(t, node);
 }
+
+/* Two coordinators send the same values with the same timestamp. Only the first is applied. */
+START_TEST(identical_conditions_have_one_winner)
+{
+    struct wt_write first, second;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = 1});
+    wt_start_all();
+    build_condition(&first, 0, 1, "same");
+    build_condition(&second, 0, 1, "same");
+    base_buf_reset(&second.mutations);
+    ck_assert_int_eq(base_buf_put_slice(&second.mutations, base_buf_view(&first.mutations)),
+                     BASE_OK);
+    wt_begin(&first, (size_t)_i % 3);
+    ck_assert_int_eq(wt_finish(&first), BASE_OK);
+    wt_begin(&second, (size_t)_i / 3);
+    ck_assert_int_eq(wt_finish(&second), BASE_E_CONDITION);
+    wt_write_fini(&first);
+    wt_write_fini(&second);
+    wt_end();
+}
+END_TEST
 
 /* Many at once from all nodes: of one row one is applied, and its value is there. */
 START_TEST(conditions_race)
@@ -631,6 +657,7 @@ int main(void)
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("conditions");
     tcase_add_loop_test(tcase, conditions_race, 0, 5);
+    tcase_add_loop_test(tcase, identical_conditions_have_one_winner, 0, 9);
     tcase_add_loop_test(tcase, condition_that_comes_twice, 0, 5);
     tcase_add_loop_test(tcase, condition_on_a_column, 0, 6);
     tcase_add_loop_test(tcase, condition_behind_a_fast_clock, 0, 6);
