@@ -642,7 +642,7 @@ START_TEST(damaged_values_are_refused)
         {"list<int>", "", 0},
         {"list<int>", "\0\0\0\x01", 4},
         {"list<int>", "\xff\xff\xff\xff", 4},
-        {"list<int>", "\0\0\0\x01\xff\xff\xff\xff", 8},
+        {"set<int>", "\0\0\0\x01\xff\xff\xff\xff", 8},
         {"list<int>",
          "\0\0\0\x01\0\0\0\x03"
          "abc",
@@ -674,6 +674,11 @@ START_TEST(damaged_values_are_refused)
         ck_assert_int_eq(sql.kind, BASE_SQL_NULL);
         ck_assert_uint_eq(scratch.len, 0);
     }
+    /* A list with a null element can be a result, but cannot be stored. */
+    const struct base_slice with_null = base_slice("\0\0\0\x01\xff\xff\xff\xff", 8);
+    ck_assert_int_eq(base_value_validate(type_of("list<int>"), with_null, &err), BASE_E_INVALID);
+    ck_assert_int_eq(base_value_to_sql(type_of("list<int>"), with_null, &sql, &scratch, &err),
+                     BASE_OK);
 }
 END_TEST
 
