@@ -116,23 +116,18 @@ static struct judged *judged_slot(struct repl *repl, const struct base_message *
                 ->judged[(base_get_le64(message->sender.b) ^ message->id) % JUDGED_MAX];
 }
 
-static uint64_t sum_mutation(const struct condition *c)
-{
-    return base_checksum(c->mutation.data, c->mutation.len);
-}
-
 static void remember(struct repl *repl, const struct condition *c, bool refused, int64_t newest_us)
 {
-    const uint64_t sum = sum_mutation(c);
-    if (c->in)
-        *judged_slot(repl, &c->in->message) = (struct judged){c->in->message.sender,
-                                                              c->in->message.generation,
-                                                              c->in->message.id,
-                                                              refused,
-                                                              newest_us,
-                                                              sum};
-    else
-        repl->writes->conditional->judged[sum % JUDGED_MAX] = (struct judged){.sum = sum};
+    struct judged j = {.refused = refused, .newest_us = newest_us};
+    j.sum = base_checksum(c->mutation.data, c->mutation.len);
+    if (!c->in) {
+        repl->writes->conditional->judged[j.sum % JUDGED_MAX] = j;
+        return;
+    }
+    j.sender = c->in->message.sender;
+    j.generation = c->in->message.generation;
+    j.id = c->in->message.id;
+    *judged_slot(repl, &c->in->message) = j;
 }
 
 /* Has the message come before? NULL: not that we know. */
@@ -150,7 +145,7 @@ static const struct judged *judged_before(struct repl *repl, const struct condit
 static int identify_writer(struct repl *repl, struct condition *c, bool *is_duplicate)
 {
     const struct judged *all = repl->writes->conditional->judged;
-    const uint64_t sum = sum_mutation(c);
+    const uint64_t sum = base_checksum(c->mutation.data, c->mutation.len);
     *is_duplicate = judged_before(repl, c) != NULL;
     if (*is_duplicate || !c->in)
         return BASE_OK;
