@@ -177,6 +177,8 @@ static size_t together(const struct batch *batch, const struct vtabi_asked *aske
         return 1;
     while (n < keys && n < left && is_alike(&one[n].question.range, &one->question.range))
         n++;
+    if (n > 1)
+        return n; /* A read of several partitions has one range, so it cannot take other rows. */
     while (n < ROWS_MAX && n < left && !limited &&
            base_slice_equal(one[n].question.pkey, one->question.pkey) && is_row(&one[n - 1]) &&
            is_row(&one[n]))

@@ -159,6 +159,8 @@ for few, sql in (
     (100, 'SELECT l.id, o.id, v FROM l LEFT JOIN {}o o ON o.c = l.x AND o.id > 3'),
     (100, 'SELECT y, sum(v) FROM (SELECT x, y FROM l WHERE id > ? ORDER BY x DESC) JOIN {}o ON c = x GROUP BY y'),
     (300, 'SELECT l.id, v FROM l JOIN {}o o ON o.c = l.x AND o.id = l.y'),
+    # Each batch asks for several rows of the same two partitions.
+    (300, 'SELECT l.id, v FROM l JOIN {}o o ON o.c = 1 + l.id % 2 AND o.id = l.y'),
     (100, 'SELECT x, (SELECT v FROM {}o WHERE c = x ORDER BY id DESC LIMIT 1) FROM l'),
     (100, 'SELECT x, (SELECT v FROM {}o WHERE c = x ORDER BY id LIMIT 2 OFFSET 1) FROM l'),
     (100, 'SELECT x FROM l WHERE EXISTS (SELECT 1 FROM {}o WHERE c = x)'),
