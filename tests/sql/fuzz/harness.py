@@ -19,6 +19,7 @@ REFUSAL = re.compile("|".join([
 ]))
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
 EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value")
+MATERIALIZED_VIEW = re.compile(r"\bm0\b")  # The name that schema.py gives it.
 PROGRESS_INTERVAL = 1_000_000  # Instructions of SQLite's virtual machine.
 PROGRESS_CALLS_MAX = 30  # A statement that runs longer is considered endless and is interrupted.
 
@@ -139,6 +140,8 @@ class Harness:
         self.last_step_failed = False
         if step.kind not in QUERIES and self.in_transaction(1 - step.connection):
             return  # Only a shrunk history has two writers at once. Their behaviour differs by design.
+        if self.in_transaction(step.connection) and MATERIALIZED_VIEW.search(step.ringlet):
+            return  # Only a shrunk history reads the view here, where it lacks the transaction's writes.
         if step.kind in (REOPEN, DISCONNECT):
             self.is_disconnected |= step.kind == DISCONNECT
             self.ringlet.close()

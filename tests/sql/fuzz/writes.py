@@ -11,6 +11,15 @@ from values import literal
 INSERT_CONFLICTS = [""] * 8 + [" OR REPLACE", " OR REPLACE", " OR IGNORE", " OR IGNORE", " OR FAIL", " OR ABORT",
                                " OR ROLLBACK"]
 UPDATE_CONFLICTS = ["", "", " OR REPLACE", " OR IGNORE", " OR ABORT", " OR ROLLBACK"]
+EXACT_DIGITS = 15  # A REAL holds this many decimal digits.
+
+
+def rounds_long_numbers(column):
+    """Returns whether a local column rounds a varint or decimal of more than EXACT_DIGITS digits.
+
+    Such values are kept out of it: SQLite would compare after rounding both sides, whereas Ringlet compares exactly.
+    """
+    return column.type.name in ("varint", "decimal") and column.declaration in ("INTEGER", "REAL", "NUMERIC")
 
 
 def convert(column, expression):
@@ -237,9 +246,8 @@ class WriteBuilder(QueryBuilder):
         # Whether a number equals a timestamp, for example, depends on the plan, as docs/sql.md explains. Its text
         # has the same meaning in every plan.
         value = self.draw_operand(column, 0.08)
-        is_long_number = column.type.name in ("varint", "decimal") and len(str(value)) > 15
-        if is_long_number and column.declaration in ("INTEGER", "REAL", "NUMERIC"):
-            return None  # SQLite would compare after rounding both sides to a REAL, whereas Ringlet compares exactly.
+        if rounds_long_numbers(column) and len(str(value)) > EXACT_DIGITS:
+            return None
         return str(value) if column.type.order and isinstance(value, (int, float)) else value
 
     def insert_local(self, table, row_count=None):
@@ -261,7 +269,10 @@ class WriteBuilder(QueryBuilder):
         if not partner:
             return self.insert_local(table)
         subquery = f"SELECT max({partner}) {self.from_where(inner, [source], depth=1)}"
-        return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce(({subquery}), {column.name})"
+        value = f"({subquery})"
+        if rounds_long_numbers(column):
+            value = f"(SELECT copied FROM (SELECT {value} AS copied) WHERE length(copied) <= {EXACT_DIGITS})"
+        return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce({value}, {column.name})"
                        f" WHERE id % 8 = {self.pick(range(8))}")
 
     WRITE_FORMS = ([insert_values] * 12 + [insert_select] * 2 + [update] * 6 + [update_key] * 2 + [update_from] * 2
