@@ -432,20 +432,12 @@ static bool names_key_column(const struct vtabi_write *w)
     return false;
 }
 
-static bool contains_decimal(const struct base_type *type)
-{
-    bool found = type->kind == BASE_TYPE_DECIMAL;
-    for (size_t i = 0; i < type->param_count && !found; i++)
-        found = contains_decimal(type->params[i]);
-    return found;
-}
-
 /* Returns true if the clustering key does not preserve the values as written: 1.50 and 1.5 have the
  * same key. Every write must then repeat the original values, or the row would lose them. */
 static bool has_lossy_clustering(const struct base_table *schema)
 {
     for (size_t i = 0; i < schema->clustering_count; i++)
-        if (contains_decimal(schema->columns[schema->partition_key_count + i].type))
+        if (base_key_contains_decimal(schema->columns[schema->partition_key_count + i].type))
             return true;
     return false;
 }

@@ -390,3 +390,11 @@ int base_ckey_get(const struct base_type *type, bool descending, struct base_rea
                         "damaged clustering key: byte 0x%02x where a component or its end must be",
                         byte);
 }
+
+bool base_key_contains_decimal(const struct base_type *type)
+{
+    bool found = type->kind == BASE_TYPE_DECIMAL;
+    for (size_t i = 0; i < type->param_count && !found; i++)
+        found = base_key_contains_decimal(type->params[i]);
+    return found;
+}

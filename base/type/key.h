@@ -67,6 +67,10 @@ size_t base_pkey_len(struct base_slice key);
 /* Append the serialized partition key that a pkey holds. CORRUPT. */
 BASE_MUST int base_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_err *err);
 
+/* Returns whether `type` is or contains a decimal. Equal values of such a type, such as 1.5 and
+ * 1.50, are one clustering key but different partition keys. */
+bool base_key_contains_decimal(const struct base_type *type);
+
 /* Append one clustering component (its NEXT byte included). `value` may be empty. *exact is only
  * ever set to false, so that one flag serves a whole clustering. INVALID; LIMIT past out's own. */
 BASE_MUST int base_ckey_put(const struct base_type *type, bool descending, struct base_slice value,

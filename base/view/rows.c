@@ -9,7 +9,10 @@
  *     the path goes on where that ends, so that a row is not taken away by what its own value has
  *     beaten.
  *  4. Wherever a value of the moving column put a row, the row is taken away there by whoever finds
- *     that the value is not the latest: of the old row, or of a write that came too late. */
+ *     that the value is not the latest: of the old row, or of a write that came too late.
+ *  5. Versions of one row can spell a clustering value differently (1.5 and 1.50), and each
+ *     spelling is a different partition of a view. The row belongs under the spelling of the merged
+ *     row, and is removed under the spellings of the other versions. */
 #include "base/row/mutation.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
@@ -32,8 +35,9 @@ struct change {
     struct base_arena *arena;
     const struct base_column *moving; /* or NULL */
     const struct base_table *view;
-    struct base_slice *keys; /* the table's key, by column */
-    uint8_t *written;        /* which columns were, a bit each */
+    struct base_slice *keys;     /* the table's key, by column */
+    struct base_slice originals; /* of the version whose clustering values are in `keys` */
+    uint8_t *written;            /* which columns were, a bit each */
     struct base_err *err;
 };
 
@@ -59,6 +63,7 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
     struct base_reader in = base_reader(c->of->ckey);
     if (row.len && !base_row_decode(row, &head))
         return damaged(c);
+    c->originals = row.len ? head.originals : (struct base_slice){0};
     if (row.len && head.originals.len) {
         in = base_reader(head.originals);
         for (size_t i = 0; i < table->clustering_count; i++)
@@ -167,7 +172,67 @@ static int find_place(struct change *c, struct base_slice moving, struct place *
     return rc == BASE_OK ? put_clustering(c, moving, out) : rc;
 }
 
+/* Like find_place, but spells the clustering values as `version` of the row does. */
+static int find_version_place(struct change *c, struct base_slice version, struct base_slice moving,
+                              struct place *out)
+{
+    const struct base_table *table = c->w->table;
+    const size_t count = table->partition_key_count + table->clustering_count;
+    struct base_row head;
+    *out = (struct place){0};
+    if (!base_row_decode(version, &head))
+        return damaged(c);
+    if (base_slice_equal(head.originals, c->originals))
+        return find_place(c, moving, out);
+    struct change other = *c;
+    other.keys = base_arena_alloc(c->arena, count * sizeof *other.keys);
+    if (!other.keys)
+        return no_memory(c);
+    memcpy(other.keys, c->keys, count * sizeof *other.keys);
+    int rc = read_clustering(&other, version, other.keys + table->partition_key_count);
+    return rc == BASE_OK ? find_place(&other, moving, out) : rc;
+}
+
+/* Returns whether the view's partition key includes a clustering column of the table whose values
+ * have several spellings. Any write to a row can then move it to another partition. */
+static bool is_partitioned_by_spelling(const struct change *c)
+{
+    for (size_t i = 0; i < c->view->partition_key_count; i++) {
+        const struct base_column *own =
+            base_table_column_by_id(c->w->table, c->view->columns[i].id);
+        if (own->kind == BASE_COLUMN_CLUSTERING && base_key_contains_decimal(own->type))
+            return true;
+    }
+    return false;
+}
+
 /* Cells. */
+
+/* Sets *ts to the greatest timestamp in `version`, which may be empty, and in the deletions that
+ * cover the row. */
+static int find_latest_timestamp(struct change *c, struct base_slice version, int64_t *ts)
+{
+    struct base_row head;
+    struct base_cell cell;
+    int more;
+    *ts = c->of->deletion.ts;
+    if (version.len == 0)
+        return BASE_OK;
+    if (!base_row_decode(version, &head))
+        return damaged(c);
+    if (base_row_liveness_ts(&head) > *ts)
+        *ts = base_row_liveness_ts(&head);
+    struct base_cells it = base_cells_begin(&head);
+    while ((more = base_cells_next(&it, &cell)) > 0)
+        if (cell.ts > *ts)
+            *ts = cell.ts;
+    return more == 0 ? BASE_OK : damaged(c);
+}
+
+static int64_t get_removal_time(const struct change *c)
+{
+    return (c->w->now_s | (REMOVAL_GRAIN_S - 1)) + 1;
+}
 
 /* Written before its column was dropped, which is there again. */
 static bool is_gone(const struct change *c, const struct base_cell *cell)
@@ -279,7 +344,7 @@ static int put_row(struct change *c, const struct place *at, const struct base_c
 
 /* What makes one cell later than others of its time: dead, then expiring, the later the better,
  * then by value. */
-enum { ORDER_LIVE = 1, ORDER_EXPIRING = 2, ORDER_DEAD = 3 };
+enum { ORDER_LIVE = 1, ORDER_EXPIRING = 2, ORDER_DEAD = 3, ORDER_TIMESTAMP = 4 };
 static int put_order(struct change *c, const struct base_cell *cell, struct base_slice *out)
 {
     uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
@@ -303,14 +368,31 @@ static int put_order(struct change *c, const struct base_cell *cell, struct base
     return BASE_OK;
 }
 
-/* The row is not where this value would have it, but at `now`, or nowhere. */
-static int remove_from(struct change *c, const struct base_cell *cell, const struct place *now,
-                       int64_t ts, struct base_slice order)
+/* Ranks the place of a row in a view that is partitioned by spelling. The latest write decides the
+ * spelling, so its timestamp becomes that of the place. The timestamp and the order of the moving
+ * column, which *ts and *order hold on entry, become the path and break ties. */
+static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice *order)
+{
+    const size_t prefix = 1 + sizeof(uint64_t);
+    uint8_t *path = base_arena_alloc(c->arena, prefix + order->len);
+    if (!path)
+        return no_memory(c);
+    path[0] = ORDER_TIMESTAMP;
+    base_put_be64(path + 1, (uint64_t)*ts ^ (uint64_t)1 << 63);
+    memcpy(path + prefix, order->data, order->len);
+    *order = base_slice(path, prefix + order->len);
+    return find_latest_timestamp(c, c->of->after, ts);
+}
+
+/* Removes the row from where `version`, whose moving column is `cell`, would have it, unless that
+ * is its current place `now`. */
+static int remove_from(struct change *c, struct base_slice version, const struct base_cell *cell,
+                       const struct place *now, int64_t ts, struct base_slice order)
 {
     struct place old;
     struct base_row_builder row;
     struct base_buf out;
-    int rc = find_place(c, cell->value, &old);
+    int rc = find_version_place(c, version, cell->value, &old);
     if (rc != BASE_OK || !old.there ||
         (now->there && base_slice_equal(old.pkey, now->pkey) &&
          base_slice_equal(old.ckey, now->ckey)))
@@ -319,7 +401,7 @@ static int remove_from(struct change *c, const struct base_cell *cell, const str
                                     .flags = BASE_CELL_DEAD,
                                     .ts = ts,
                                     .path = order,
-                                    .local_s = (c->w->now_s | (REMOVAL_GRAIN_S - 1)) + 1};
+                                    .local_s = get_removal_time(c)};
     base_buf_init(&out, 256 + BASE_CKEY_LEN_MAX);
     rc = base_row_begin(&row, &out, ts);
     if (rc == BASE_OK)
@@ -359,19 +441,22 @@ static int change_moving(struct change *c)
     struct base_slice order = {0};
     if (rc == BASE_OK)
         rc = put_order(c, is_there ? &now : NULL, &order);
+    const bool by_spelling = is_partitioned_by_spelling(c);
+    if (rc == BASE_OK && by_spelling)
+        rc = rank_by_latest_write(c, &ts, &order);
     if (rc == BASE_OK && was_there && !of->whole)
-        rc = remove_from(c, &before, &at, ts, order);
+        rc = remove_from(c, of->before, &before, &at, ts, order);
     for (size_t i = 0; rc == BASE_OK && i < of->written_count; i++)
         if (find_moving(c, of->written[i], &cell) && has_value(&cell))
-            rc = remove_from(c, &cell, &at, ts, order);
+            rc = remove_from(c, of->written[i], &cell, &at, ts, order);
     if (rc != BASE_OK || !at.there)
         return rc;
-    bool whole = of->whole || !was_there || base_cell_compare(&before, &now) != 0;
+    bool whole = of->whole || by_spelling || !was_there || base_cell_compare(&before, &now) != 0;
     if (!whole && !of->deletes && !shows_written(c))
         return BASE_OK;
     const struct base_cell place = {.column = BASE_COLUMN_PLACE,
                                     .flags = now.flags & BASE_CELL_EXPIRING,
-                                    .ts = now.ts,
+                                    .ts = ts,
                                     .path = order,
                                     .ttl = now.ttl,
                                     .local_s = now.local_s,
@@ -379,16 +464,48 @@ static int change_moving(struct change *c)
     return put_row(c, &at, &place, whole);
 }
 
-/* The door. */
+/* Views without a moving column. */
 
-static int change_view(struct change *c)
+/* Deletes what `version` put into the view if its spelling selects another partition than `now`.
+ * Sets *moved to true in that case. */
+static int delete_other_spelling(struct change *c, struct base_slice version,
+                                 const struct place *now, bool *moved)
 {
-    struct place at;
-    if (c->moving)
-        return change_moving(c);
-    int rc = find_place(c, (struct base_slice){0}, &at);
-    return rc == BASE_OK && at.there ? put_row(c, &at, NULL, c->of->whole) : rc;
+    struct place old;
+    struct base_row_builder row;
+    struct base_buf out;
+    int64_t ts;
+    int rc = find_version_place(c, version, (struct base_slice){0}, &old);
+    if (rc != BASE_OK || !old.there || base_slice_equal(old.pkey, now->pkey))
+        return rc;
+    *moved = true;
+    rc = find_latest_timestamp(c, version, &ts);
+    if (rc != BASE_OK)
+        return rc;
+    base_buf_init_in_arena(&out, c->arena, 256);
+    if (base_row_begin(&row, &out, ts) != BASE_OK ||
+        base_row_put_deletion(&row, (struct base_deletion){ts, get_removal_time(c)}) != BASE_OK)
+        return no_memory(c);
+    base_row_end(&row);
+    return put_mutation(c, &old, base_buf_view(&out));
 }
+
+static int change_fixed(struct change *c)
+{
+    const struct basei_view_change *of = c->of;
+    struct place at;
+    bool moved = false;
+    int rc = find_place(c, (struct base_slice){0}, &at);
+    if (rc == BASE_OK && is_partitioned_by_spelling(c)) {
+        if (of->before.len)
+            rc = delete_other_spelling(c, of->before, &at, &moved);
+        for (size_t i = 0; rc == BASE_OK && i < of->written_count; i++)
+            rc = delete_other_spelling(c, of->written[i], &at, &moved);
+    }
+    return rc == BASE_OK && at.there ? put_row(c, &at, NULL, of->whole || moved) : rc;
+}
+
+/* The door. */
 
 static int mark_written(struct change *c)
 {
@@ -424,7 +541,7 @@ int basei_view_change(struct base_view_writer *w, const struct basei_view_change
         c.view = w->table->views[i];
         c.moving = base_view_moving(c.view, w->table);
         if (!w->only || w->only == c.view)
-            rc = change_view(&c);
+            rc = c.moving ? change_moving(&c) : change_fixed(&c);
     }
     base_arena_fini(&arena);
     return rc;
