@@ -30,7 +30,8 @@ def hide_from_planner(term):
     """Keeps the reference from using an index for a term.
 
     SQLite can return wrong rows from a plain table when it looks up the values of an IN subquery in an index whose
-    collation or affinity differs from that of the comparison.
+    collation or affinity differs from that of the comparison. It can also lose rows of a row-value IN if another term
+    equates one of its columns with a further column of the index.
     """
     return f"{reference_only('(')}{term}{reference_only(') = 1')}"
 
@@ -166,7 +167,7 @@ class QueryBuilder:
         if chance < 0.9:
             return [f"({row}) = ({first})"]
         if chance < 0.95:
-            return [f"({row}) IN (SELECT * FROM (VALUES ({first}), ({second})))"]
+            return [hide_from_planner(f"({row}) IN (SELECT * FROM (VALUES ({first}), ({second})))")]
         return [f"(({row}) = ({first}) OR ({row}) = ({second}))"]
 
     def in_collated_subquery(self, source, column):

@@ -86,6 +86,10 @@ def model_table(table):
     statements = [f"CREATE TABLE {name}({', '.join(columns)}, {key}) WITHOUT ROWID",
                   f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
                   f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {clear} END"]
+    if len(table.partition) == 1:  # Ringlet rejects an empty partition key before it looks for NULL in other columns.
+        value = f"new.{table.partition[0].name}"
+        statements.append(f"CREATE TRIGGER {name}_inserting BEFORE INSERT ON {name} WHEN {value} IN ('', x'')"
+                          f" BEGIN SELECT reject({value}); END")
     return statements + (model_static_column(table) if table.kind == STATIC else [])
 
 
