@@ -227,7 +227,9 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
     uint8_t host[16];
     uint64_t increment = count - get_old_count(w, column);
     int rc = deduct_earlier_rows(w, column, &increment);
-    if (rc != BASE_OK || (increment == 0 && !w->insert))
+    /* A NULL counter counts as 0, and only a write gives it that value. */
+    const bool may_create = w->insert || (count == 0 && vtabi_is_assigned(w, column));
+    if (rc != BASE_OK || (increment == 0 && !may_create))
         return rc;
     node_random(host, sizeof host);
     base_buf_reset(value);
