@@ -350,6 +350,9 @@ class QueryBuilder:
             extra = [self.term(source, scope, 1)] if self.random() < 0.3 else []
             clause += f" {join} {source.clause} ON {self.conjoin(terms, extra)}"
         extra = [self.term(self.pick(scope), scope, 1) for _ in range(self.pick([0, 0, 1]))]
+        if self.schema.features.is_old_sqlite and ("RIGHT JOIN" in clause or "FULL JOIN" in clause):
+            # SQLite 3.40 confuses the columns of a row-value IN when it looks up the unmatched rows.
+            extra = [f"({term}) = 1" if ") IN (SELECT" in term else term for term in extra]
         rest = f"FROM {clause} WHERE {self.conjoin(required, extra)}"
         columns = ", ".join(source.list_columns(self.pick_some(source.table.columns, 2)) for source in scope)
         chance = self.random()
