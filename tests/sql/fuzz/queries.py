@@ -195,7 +195,9 @@ class QueryBuilder:
         if chance < 0.68:
             return f"{name} {self.pick(['IS NULL', 'IS NOT NULL', 'IS NOT NULL', 'NOTNULL'])}"
         if chance < 0.72:
-            return f"{name} {self.pick(PATTERNS)}"
+            # SQLite 3.55 can lose the unmatched rows of a LEFT JOIN that has a pattern on a rowid in its ON clause.
+            is_rowid = table.kind == LOCAL and column in table.key
+            return f"{'+' * is_rowid}{name} {self.pick(PATTERNS)}"
         if chance < 0.79:
             is_slice = len(table.clustering) > 1 and self.random() < 0.6
             columns = table.clustering if is_slice else [column, self.pick(table.columns)]
