@@ -554,6 +554,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     vtabi_plan_decode(idx_num, &c->plan);
     unsigned filter_count = c->plan.filter_count;
     int rc = cursor_bind(c, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_txn_check_alias(table, &err);
     if (rc == BASE_OK && c->plan.kind == VTABI_PLAN_REFUSED)
         rc = refuse(c, idx_str && strchr(idx_str, ':') ? strchr(idx_str, ':') + 2 : NULL, &err);
     c->consistency = table->host->consistency;
@@ -583,6 +585,8 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
     if (rc == BASE_OK) {
         table->scan_consistency = c->consistency;
         table->updates_from = false;
+        if (table->replaced_keys.count)
+            vtabi_key_set_clear(&table->replaced_keys);
         if (table->static_increments.count)
             vtabi_key_set_clear(&table->static_increments);
         c->eof = false;

@@ -226,6 +226,7 @@ static void table_free(struct vtabi_table *table)
     vtabi_txn_leave(table);
     vtabi_cursor_free(table->spare_cursor);
     vtabi_key_set_clear(&table->updated_keys);
+    vtabi_key_set_clear(&table->replaced_keys);
     vtabi_key_set_clear(&table->static_increments);
     vtabi_binding_release(table->binding);
     writer_each(&table->writer, base_buf_fini);
@@ -457,7 +458,9 @@ static int module_destroy(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    if (table->joined && table->wrote)
+    /* If the last table left the transaction, the session would forget its reads. */
+    if (table->joined &&
+        (table->wrote || (table->link->joined_count == 1 && vtabi_txn_has_reads(table->link))))
         return SQLITE_LOCKED;
     int rc = vtabi_shadow_drop(table, &err);
     if (rc != BASE_OK) {

@@ -17,6 +17,8 @@
 
 #include <unistd.h>
 
+#include "base/schema/schema.h"
+
 static void forget_reads(struct vtabi_link *link)
 {
     if (link->session && !node_is_forked(link->node))
@@ -63,6 +65,20 @@ static int check_single_store(const struct vtabi_link *link, bool is_transaction
                                 "address the same way",
                                 other->dir, link->dir);
     }
+    return BASE_OK;
+}
+
+int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err)
+{
+    if (!table->link->contacts || sqlite3_get_autocommit(table->host->db))
+        return BASE_OK;
+    for (const struct vtabi_table *other = table->host->tables; other; other = other->next)
+        if (other->wrote && other->link != table->link && other->link->contacts && other->binding &&
+            base_uuid_equal(other->binding->table->id, table->binding->table->id))
+            return base_err_set(err, BASE_E_INVALID,
+                                "%s: the transaction has written this table through %s: commit "
+                                "first, or spell the cluster's address the same way",
+                                table->name, other->link->dir);
     return BASE_OK;
 }
 

@@ -360,6 +360,11 @@ static int insert(struct vtabi_write *w)
                                           w->table->name));
     bool condition = w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL ||
                      w->conflict == SQLITE_ROLLBACK;
+    if (condition && w->has_writetime)
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: a conditional INSERT chooses its own write time: remove writetime "
+                            "or the OR clause",
+                            w->table->name);
     rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     if (rc != BASE_OK)
         return rc;
@@ -458,6 +463,34 @@ static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey
                   : BASE_OK;
 }
 
+/* Records the key in w->w, to which UPDATE OR REPLACE moves a row. */
+static int remember_replaced(struct vtabi_write *w)
+{
+    struct base_buf *key = &w->w->value;
+    bool is_new;
+    base_buf_reset(key);
+    int rc = base_buf_put_slice(key, base_buf_view(&w->w->pkey));
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(key, base_buf_view(&w->w->ckey));
+    return rc == BASE_OK ? vtabi_key_set_add(&w->table->replaced_keys, base_buf_view(key), &is_new)
+                         : rc;
+}
+
+/* Returns INVALID if the statement has replaced the row. SQLite computed the new values from the
+ * row that was there before, so applying them would mix the two rows. */
+static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
+{
+    bool is_new = true;
+    int rc = w->table->replaced_keys.count
+                 ? vtabi_key_set_add(&w->table->replaced_keys, key, &is_new)
+                 : BASE_OK;
+    return is_new ? rc
+                  : base_err_set(w->err, BASE_E_INVALID,
+                                 "%s: UPDATE OR REPLACE moves a row onto one that it has yet to "
+                                 "update: change the keys one at a time",
+                                 w->table->name);
+}
+
 /* SET changes the primary key: the old row goes, a whole new one comes. */
 static int move(struct vtabi_write *w, struct base_slice old_pkey, struct base_slice old_ckey)
 {
@@ -473,8 +506,10 @@ static int move(struct vtabi_write *w, struct base_slice old_pkey, struct base_s
     if (rc == BASE_OK)
         rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     probe_end(w); /* the old row was needed up to here */
-    if (rc == BASE_OK && w->conflict != SQLITE_REPLACE)
-        rc = check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
+    if (rc == BASE_OK)
+        rc = w->conflict == SQLITE_REPLACE
+                 ? remember_replaced(w)
+                 : check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
     if (rc == BASE_OK)
         rc = vtabi_build_row_deletion(w);
     if (rc == BASE_OK)
@@ -593,6 +628,8 @@ static int update(struct vtabi_write *w, sqlite3_value *old_k, sqlite3_value *ne
     if (rc == BASE_OK && !sqlite3_value_nochange(new_k))
         rc =
             prepare_update_from(w, old_k, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
+    if (rc == BASE_OK && !is_repeated)
+        rc = check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len));
     if (rc == BASE_OK)
         rc = check_dropped(w);
     if (rc == BASE_OK)
@@ -625,6 +662,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     base_err_clear(&err);
     table->host->write_count++;
     int rc = vtabi_table_bind(table, &err);
+    if (rc == BASE_OK && !table->wrote)
+        rc = vtabi_txn_check_alias(table, &err);
     if (rc != BASE_OK)
         return vtabi_fail(vtab, rc, &err);
     struct vtabi_write w = {

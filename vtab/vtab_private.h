@@ -157,6 +157,7 @@ struct vtabi_table {
     /* UPDATE ... FROM: whether it has begun to write since the latest scan, and which rows. */
     bool updates_from;
     struct vtabi_key_set updated_keys;
+    struct vtabi_key_set replaced_keys; /* where UPDATE OR REPLACE has moved rows since that scan */
     /* What UPDATE has added to each static counter since the latest scan, by partition. */
     struct vtabi_key_set static_increments;
     struct vtabi_writer writer;
@@ -505,6 +506,9 @@ BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err 
 void vtabi_txn_end_statement(struct vtabi_link *link);
 /* Returns true if the current SQL transaction has read a transactional table of the link. */
 bool vtabi_txn_has_reads(struct vtabi_link *link);
+/* Returns INVALID if the open transaction has written the same table of a cluster through another
+ * address, whose buffered writes this table would not see. The table must be bound. */
+BASE_MUST int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err);
 /* Stands in for xBegin before the first write to a table that the transaction has created. Returns
  * an SQLite result code. */
 int vtabi_txn_begin_created(sqlite3_vtab *vtab);

@@ -78,6 +78,29 @@ static void free_stream(struct node_read *read)
     read->stream = (struct nodei_stream){0};
 }
 
+/* A materialized view is updated at commit, so it cannot show the transaction's own writes. */
+static int check_view_readable(struct node_session *session, const struct base_table *view,
+                               struct base_err *err)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    struct base_partition written = {0};
+    struct base_source *own = NULL;
+    cmd.table_id = view->view->table_id;
+    cmd.slices = base_slices_all;
+    int rc = nodei_refuse_unchecked(session, view, "a materialized view", err);
+    if (rc == BASE_OK)
+        rc = nodei_txn_source(session, &cmd, &own, err);
+    if (own) {
+        rc = own->ops->partition(own, &written, err);
+        own->ops->close(own);
+    }
+    if (rc != BASE_OK || written.pkey.len == 0)
+        return rc;
+    return base_err_set(err, BASE_E_INVALID,
+                        "a materialized view cannot show what this transaction has written to its "
+                        "table: read the view first, or commit");
+}
+
 static int open_stream(struct node_read *read, const struct base_table *table, int consistency,
                        struct base_err *err)
 {
@@ -88,7 +111,7 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
         rc = nodei_prepare_access(session, table, false, &is_checked, err);
     else if (rc == BASE_OK && BASE_UNLIKELY(table->view != NULL))
-        rc = nodei_refuse_unchecked(session, table, "a materialized view", err);
+        rc = check_view_readable(session, table, err);
     if (rc != BASE_OK)
         return rc;
     const struct nodei_backend *backend = node->backend;

@@ -232,12 +232,12 @@ int node_write(struct node_session *session, const struct base_table *table,
         return rc;
     if (!what->condition.len)
         rc = write_plain(session, table, what, err);
-    else if (is_checked)
+    else if (is_checked || (session->txn.open && !session->node->backend->judges_remotely))
         rc = nodei_evaluate_and_write(session, table, what, current, err);
     else if (session->txn.open)
         rc = base_err_set(err, BASE_E_INVALID,
-                          "a condition cannot be held until the end of an SQL transaction: commit "
-                          "first, or use a transactional table");
+                          "a cluster evaluates a condition at once, so it cannot be part of an SQL "
+                          "transaction: commit first, or use a transactional table");
     else
         rc = write_now(session, table, what, true, current, err);
     if (rc == BASE_OK || rc == BASE_E_CONDITION)

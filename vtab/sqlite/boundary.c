@@ -2,16 +2,27 @@
  *
  * A read lock is the usual marker: it needs no write permission and does not make the commit hook
  * fire. But SQLite keeps read locks across COMMIT while another statement is still running, so in
- * that case the marker is a write lock, which SQLite always gives up. */
+ * that case the marker is a write lock, which SQLite always gives up.
+ *
+ * A read lock that has become a write lock is ambiguous: BEGIN IMMEDIATE has started a new
+ * transaction, or a statement such as ANALYZE has run in the old one. Setting the marker therefore
+ * also raises the change counter in the database's header, as another process would. SQLite notices
+ * that only when it starts a new transaction, and then reports a new data version. */
 #include "vtab/sqlite/boundary.h"
 
 #include <stddef.h>
+#include <string.h>
 
+#include "base/bytes.h"
 #include "vtab/sqlite/statement.h"
 
 SQLITE_EXTENSION_INIT3
 
 #define SCHEMA "ringlet_transaction"
+/* See "Database File Format" in SQLite's documentation. */
+#define PAGE_SIZE_BYTES 512
+#define CHANGE_COUNTER_OFFSET 24
+#define ROOT_PAGE_OFFSET 100
 
 static bool run(sqlite3 *db, const char *sql)
 {
@@ -24,17 +35,55 @@ static int get_lock(sqlite3 *db)
     return sqlite3_txn_state(db, SCHEMA);
 }
 
+static unsigned get_version(sqlite3 *db)
+{
+    unsigned version = 0;
+    (void)sqlite3_file_control(db, SCHEMA, SQLITE_FCNTL_DATA_VERSION, &version);
+    return version;
+}
+
+/* Replaces the attached database with an empty one in a buffer. Returns true on success. */
+static bool load_image(sqlite3 *db)
+{
+    static const char header[] = "SQLite format 3\0\x02\x00\x01\x01\x00\x40\x20\x20";
+    static const char empty_leaf[] = "\x0d\x00\x00\x00\x00\x02\x00";
+    unsigned char *page = sqlite3_api->deserialize ? sqlite3_malloc(PAGE_SIZE_BYTES) : NULL;
+    if (!page)
+        return false;
+    memset(page, 0, PAGE_SIZE_BYTES);
+    memcpy(page, header, sizeof header);
+    memcpy(page + ROOT_PAGE_OFFSET, empty_leaf, sizeof empty_leaf);
+    return sqlite3_deserialize(db, SCHEMA, page, PAGE_SIZE_BYTES, PAGE_SIZE_BYTES,
+                               SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE) ==
+           SQLITE_OK;
+}
+
+/* Returns false if the application has replaced the database with one of its own. */
+static bool raise_change_counter(sqlite3 *db)
+{
+    sqlite3_int64 size;
+    unsigned char *page = sqlite3_serialize(db, SCHEMA, &size, SQLITE_SERIALIZE_NOCOPY);
+    if (!page || size < PAGE_SIZE_BYTES)
+        return false;
+    base_put_be32(page + CHANGE_COUNTER_OFFSET, base_get_be32(page + CHANGE_COUNTER_OFFSET) + 1);
+    return true;
+}
+
 void vtabi_marker_set(struct vtabi_marker *marker, sqlite3 *db)
 {
     const bool needs_write_lock = vtabi_running_statement_count(db) > 1;
     if (get_lock(db) < 0)
-        (void)run(db, "ATTACH ':memory:' AS " SCHEMA);
+        marker->has_image = run(db, "ATTACH ':memory:' AS " SCHEMA) && load_image(db);
     if (get_lock(db) == SQLITE_TXN_NONE)
         (void)run(db, "PRAGMA " SCHEMA ".user_version");
     if (get_lock(db) == SQLITE_TXN_READ && needs_write_lock)
         (void)run(db, "PRAGMA " SCHEMA ".user_version = 0");
     marker->is_set = true;
     marker->lock = get_lock(db);
+    if (marker->lock == SQLITE_TXN_READ) {
+        marker->has_image = marker->has_image && raise_change_counter(db);
+        marker->version = get_version(db);
+    }
     marker->is_exact = marker->lock == SQLITE_TXN_READ
                            ? !needs_write_lock
                            : marker->lock == SQLITE_TXN_WRITE && !vtabi_marker_is_ambiguous(db);
@@ -42,7 +91,10 @@ void vtabi_marker_set(struct vtabi_marker *marker, sqlite3 *db)
 
 bool vtabi_marker_has_ended(const struct vtabi_marker *marker, sqlite3 *db)
 {
-    return !marker->is_set || (marker->lock > SQLITE_TXN_NONE && get_lock(db) != marker->lock);
+    if (!marker->is_set || marker->lock <= SQLITE_TXN_NONE)
+        return !marker->is_set;
+    return get_lock(db) < marker->lock ||
+           (marker->lock == SQLITE_TXN_READ && get_version(db) != marker->version);
 }
 
 bool vtabi_marker_is_ambiguous(sqlite3 *db)

@@ -13,8 +13,10 @@
 /* One per connection. Zero-initialize it. */
 struct vtabi_marker {
     bool is_set;
-    bool is_exact; /* the lock is certain to disappear when the transaction ends */
-    int lock;      /* SQLITE_TXN_*, as it was when the marker was set */
+    bool is_exact;    /* the lock is certain to disappear when the transaction ends */
+    int lock;         /* SQLITE_TXN_*, as it was when the marker was set */
+    bool has_image;   /* the database is held in a buffer, whose change counter we can raise */
+    unsigned version; /* the database's data version when the marker was set */
 };
 
 /* Sets the marker in the current transaction. It cannot fail, but leaves is_exact false if the

@@ -63,3 +63,11 @@ CREATE VIRTUAL TABLE d USING ringlet(keyspace='lab', p INT, c DECIMAL, v INT, PR
 INSERT INTO d VALUES (1, '10', 1), (1, '1.50', 1);
 UPDATE d SET v = 2 WHERE p = 1;
 SELECT c FROM d WHERE p = 1;
+-- A conditional INSERT cannot name its write time.
+CREATE VIRTUAL TABLE shifted USING ringlet(keyspace='lab', p INT, c INT, v INT, w TEXT, PRIMARY KEY (p, c));
+INSERT OR IGNORE INTO shifted(p, c, writetime) VALUES (1, 1, 100);
+-- UPDATE OR REPLACE does not mix a moved row with the one that it replaces.
+INSERT INTO shifted VALUES (1, 1, 10, 'a'), (1, 2, 20, 'b');
+UPDATE OR REPLACE shifted SET c = c + 1, v = v + 1 WHERE p = 1;
+UPDATE OR REPLACE shifted SET c = c - 1, v = v + 1 WHERE p = 1;
+SELECT * FROM shifted WHERE p = 1;
