@@ -45,12 +45,14 @@ bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
            base_value_validate(type, text_of(in), NULL) == BASE_OK;
 }
 
-bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal)
+bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal,
+                                 bool is_equality)
 {
     if (!base_type_is_textual(type) || is_literal)
         return false;
     const int kind = sqlite3_value_type(in);
-    return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) && !sqlite3_value_frombind(in);
+    return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) &&
+           !(is_equality && sqlite3_value_frombind(in));
 }
 
 int vtabi_alternative_class(const struct base_type *type)
@@ -236,7 +238,8 @@ int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_bind
         const struct base_column *column = binding->columns[filter->column - table->column_first];
         if (!column)
             filter->never = true; /* dropped since the plan was made: NULL */
-        else if (vtabi_may_compare_as_number(column->type, argv[i], literals >> i & 1))
+        else if (vtabi_may_compare_as_number(column->type, argv[i], literals >> i & 1,
+                                             filter->op == '='))
             filter->ignored = true;
         else if (filter->op == '~')
             rc = set_list(table, filter, column, argv[i], err);

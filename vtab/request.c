@@ -176,7 +176,7 @@ static int add_matches(struct destination *to, const struct base_column *column,
                        bool literal)
 {
     int rc = BASE_OK;
-    if (vtabi_may_compare_as_number(column->type, in, literal))
+    if (vtabi_may_compare_as_number(column->type, in, literal, true))
         rc = vtabi_key_search(to->request, column, in, add_found_key, to, to->err);
     return rc == BASE_OK ? add_operand(to->request, to->lists, to->list, column, in, to->err) : rc;
 }
@@ -417,7 +417,7 @@ struct bound {
 /* Returns true if a bound on a text column has no position among the stored keys. */
 static bool is_unusable_bound(const struct base_type *type, sqlite3_value *in, bool literal)
 {
-    return vtabi_may_compare_as_number(type, in, literal) ||
+    return vtabi_may_compare_as_number(type, in, literal, false) ||
            (base_type_is_textual(type) && sqlite3_value_type(in) == SQLITE_TEXT &&
             !vtabi_is_valid_text(type, in));
 }

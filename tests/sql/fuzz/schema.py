@@ -82,10 +82,11 @@ def model_table(table):
                     for column in table.regular if column.type.can_be_empty)
     no_values = "".join(f" AND {column.name} IS NULL" for column in table.regular)
     clear += f"DELETE FROM {name} WHERE NOT new.marker AND {this_row} AND NOT marker{no_values};"
+    mark_moved = f"UPDATE {name} SET marker = 1 WHERE NOT marker AND {this_row} AND NOT ({match_columns(table.key, 'old')}); "
     columns += ["allow_filtering DEFAULT 1", "marker DEFAULT 1"]
     statements = [f"CREATE TABLE {name}({', '.join(columns)}, {key}) WITHOUT ROWID",
                   f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
-                  f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {clear} END"]
+                  f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {mark_moved}{clear} END"]
     if len(table.partition) == 1:  # Ringlet rejects an empty partition key before it looks for NULL in other columns.
         value = f"new.{table.partition[0].name}"
         statements.append(f"CREATE TRIGGER {name}_inserting BEFORE INSERT ON {name} WHEN {value} IN ('', x'')"

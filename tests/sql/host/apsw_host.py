@@ -117,6 +117,12 @@ class Default(unittest.TestCase):
         self.rows("INSERT INTO local(id) VALUES (5)")
         self.assertEqual(self.rows("SELECT * FROM five"), [(5,)])
 
+    def test_parameter_that_replaces_a_numeric_column(self):
+        self.rows("CREATE VIRTUAL TABLE words USING ringlet(keyspace='lab', p int, c text, PRIMARY KEY (p, c))")
+        self.rows("INSERT INTO words VALUES (1, '10'); CREATE TABLE l(n INTEGER); INSERT INTO l VALUES (9)")
+        found = self.db.execute("SELECT c FROM words CROSS JOIN l WHERE p = 1 AND c >= n AND n = ?", (9,))
+        self.assertEqual(found.fetchall(), [("10",)])
+
     def test_schema_may_not_use_the_rest(self):
         for i, source in enumerate(DIRECT_ONLY + ["* FROM " + module for module in DIRECT_ONLY_MODULES]):
             self.rows(f"CREATE VIEW v{i} AS SELECT {source}")
