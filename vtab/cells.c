@@ -171,7 +171,13 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column)
     if (BASE_LIKELY(w->image.len == 0))
         return true;
     vtabi_value_get(w->argv[column], &value);
-    return !vtabi_image_matches(w->image, column, &value);
+    const bool differs = !vtabi_image_matches(w->image, column, &value);
+    /* A column that has differed in one row is in the SET list, and so is assigned in all rows. */
+    uint64_t *has_differed =
+        vtabi_key_set_get_value(&w->table->updated_keys, BASE_SLICE_LIT(""), column);
+    if (has_differed)
+        *has_differed |= differs;
+    return has_differed ? *has_differed : differs;
 }
 
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)

@@ -279,6 +279,16 @@ static void take_bounds(struct planner *p, int column)
     }
 }
 
+/* A number can equal several text keys, and SQLite skips a LEFT JOIN that promises one row. Only
+ * UPDATE, which uses all columns, keeps the promise for speed; xFilter fails if it is broken. */
+static bool may_promise_one_row(const struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint; i++)
+        if (p->info->aConstraintUsage[i].argvIndex && !is_exact(p, i))
+            return p->info->colUsed == ~(sqlite3_uint64)0;
+    return true;
+}
+
 static bool plan_partition(struct planner *p)
 {
     const struct base_table *schema = p->binding->table;
@@ -316,8 +326,8 @@ static bool plan_partition(struct planner *p)
         p->plan.prefix_count++;
     }
     if (single && p->plan.prefix_count == schema->clustering_count) {
-        p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
-        p->notes.unique = true;
+        p->notes.unique = may_promise_one_row(p);
+        p->info->idxFlags |= p->notes.unique ? SQLITE_INDEX_SCAN_UNIQUE : 0;
         p->row_count = 1;
     }
     if (p->row_count < 1)

@@ -38,6 +38,18 @@ static int constraint(struct vtabi_write *w, int rc)
 
 /* Hidden columns. */
 
+/* Returns true if the statement assigns the hidden column. `SET ttl = ttl` changes no value, yet it
+ * determines the lifetime of the other columns, so it is looked for in the statement's text. */
+static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden kind, int name)
+{
+    static const char *const names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
+        [VTABI_TTL] = {"ringlet_ttl", "ttl"},
+        [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"}};
+    return vtabi_is_assigned(w, w->table->hidden[kind][name]) ||
+           (w->image.len && names[kind][name] &&
+            vtabi_is_in_set_list(w->table->host->db, w->table->name, names[kind][name]));
+}
+
 /* By each of its names: the last that says something counts. */
 static int set_by_names(struct vtabi_write *w, enum vtabi_hidden kind,
                         int (*set)(struct vtabi_write *w, sqlite3_value *value))
@@ -46,7 +58,7 @@ static int set_by_names(struct vtabi_write *w, enum vtabi_hidden kind,
     for (int i = 0; rc == BASE_OK && w->argv && i < VTABI_HIDDEN_NAMES; i++) {
         int column = w->table->hidden[kind][i];
         sqlite3_value *value = column < 0 ? NULL : w->argv[column];
-        if (value && sqlite3_value_type(value) != SQLITE_NULL && vtabi_is_assigned(w, column))
+        if (value && sqlite3_value_type(value) != SQLITE_NULL && assigns_hidden(w, kind, i))
             rc = set(w, value);
     }
     return rc;

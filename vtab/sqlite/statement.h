@@ -18,6 +18,10 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table);
 /* Returns true if an INSERT into `table` with a RETURNING clause is writing its rows. */
 bool vtabi_is_insert_returning(sqlite3 *db, const char *table);
 
+/* Returns true if a running UPDATE of `table` names `column` on the left in its SET list. The
+ * statements of triggers are not searched. */
+bool vtabi_is_in_set_list(sqlite3 *db, const char *table, const char *column);
+
 /* Uses of COLLATE that sqlite3_vtab_collation() does not reveal. A bit mask. */
 enum {
     VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */

@@ -26,8 +26,8 @@ SELECT (SELECT count(*) FROM l CROSS JOIN k ON c = i AND p = 'a'), (SELECT count
 -- The same in IN and in a range: expect 2, then 2.
 SELECT count(*) FROM k WHERE p IN (SELECT i FROM l);
 SELECT count(*) FROM l CROSS JOIN k ON p = 'a' AND c <= i;
--- A DELETE that SQLite would stop after the first of two matching keys is refused.
-DELETE FROM k WHERE p = (SELECT i FROM l) AND c = 'x';
+-- An UPDATE that SQLite would stop after the first of two matching keys is refused.
+UPDATE k SET p = p WHERE p = (SELECT i FROM l) AND c = 'x';
 -- COLLATE inside IN on key columns, also in a view: expect 5, 2, 2, then a refusal for a row value.
 SELECT count(*) FROM k WHERE p IN (SELECT 'a' COLLATE NOCASE);
 SELECT count(*) FROM k WHERE p = 'a' AND c IN (SELECT 'b' COLLATE NOCASE);
@@ -90,3 +90,9 @@ SELECT (SELECT count(*) FROM n WHERE p = 1 AND c < ''), (SELECT count(*) FROM n 
   (SELECT count(*) FROM n WHERE p = 1 AND c >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND c > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND c = 'K');
 SELECT (SELECT count(*) FROM n WHERE p = 1 AND w < ''), (SELECT count(*) FROM n WHERE p = 1 AND w <= 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w < 'a'),
   (SELECT count(*) FROM n WHERE p = 1 AND w >= 'A'), (SELECT count(*) FROM n WHERE p = 1 AND w > 'K'), (SELECT count(*) FROM n WHERE p = 1 AND w = 'K');
+-- A LEFT JOIN is not skipped if a number can equal several text keys.
+CREATE VIRTUAL TABLE spelled USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, v INT);
+INSERT INTO spelled VALUES ('5', 1), ('05', 2);
+CREATE TABLE five(i INTEGER);
+INSERT INTO five VALUES (5);
+SELECT i FROM five LEFT JOIN spelled ON k = i;

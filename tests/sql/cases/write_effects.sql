@@ -71,3 +71,14 @@ INSERT INTO shifted VALUES (1, 1, 10, 'a'), (1, 2, 20, 'b');
 UPDATE OR REPLACE shifted SET c = c + 1, v = v + 1 WHERE p = 1;
 UPDATE OR REPLACE shifted SET c = c - 1, v = v + 1 WHERE p = 1;
 SELECT * FROM shifted WHERE p = 1;
+-- UPDATE ... FROM with several matches stores the values of one of them, and moves the row once.
+CREATE TABLE matches(c, v, w);
+INSERT INTO matches VALUES (9, 111, NULL), (NULL, NULL, 'z');
+INSERT INTO shifted VALUES (2, 1, 10, 'a'), (3, 1, 10, 'a');
+UPDATE shifted SET v = coalesce(m.v, shifted.v), w = coalesce(m.w, shifted.w) FROM matches m WHERE p = 2;
+UPDATE shifted SET c = coalesce(m.c, shifted.c), w = coalesce(m.w, shifted.w) FROM matches m WHERE p = 3;
+SELECT * FROM shifted WHERE p IN (2, 3) ORDER BY p, c;
+-- It applies a ttl that equals the current one.
+INSERT INTO shifted(p, c, v, ttl) VALUES (4, 1, 10, 3600);
+UPDATE shifted SET v = m.v, ttl = shifted.ttl FROM matches m WHERE p = 4 AND m.c = 9;
+SELECT ringlet_cql('SELECT ttl(v) AS t FROM lab.shifted WHERE p = 4') ->> '$[0].t' > 3000;
