@@ -123,6 +123,10 @@ static int read_candidates(const struct vtabi_request *request, struct base_slic
         return base_err_no_memory(err, NULL);
     int rc = node_read_open(request->table->link->session, binding->table, &cmd,
                             request->consistency, &read, err);
+    if (rc == BASE_E_INVALID && !pkey.len && search->numbers_only)
+        (void)base_err_wrap(err, rc,
+                            "a number equals many texts (5 = '05'), so the keys must be scanned "
+                            "unless you compare with CAST(... AS TEXT)");
     for (uint64_t count = 0; rc == BASE_OK; count++) {
         vtabi_row_next(&row);
         rc = node_read_next(read, &row.live, err);

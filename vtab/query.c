@@ -65,6 +65,12 @@ static struct base_slice text_of(sqlite3_value *value)
 
 /* ringlet_cql. */
 
+static bool writes_rows(const struct node_query *query)
+{
+    const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
+    return kind == CQL_INSERT || kind == CQL_UPDATE || kind == CQL_DELETE || kind == CQL_BATCH;
+}
+
 static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv,
                          struct base_buf *out, bool *rows, struct base_err *err)
 {
@@ -82,6 +88,8 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
         return rc;
     values_init(&values);
     rc = values_set(&values, query, argc - 1, argv + 1, err);
+    if (rc == BASE_OK && writes_rows(query))
+        rc = vtabi_txn_prepare_cql_write(link, err);
     if (rc == BASE_OK)
         rc = node_query_run(query, values.items, (size_t)argc - 1, &options, &result, err);
     if (rc == BASE_OK) {

@@ -458,11 +458,11 @@ static int module_destroy(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    /* If the last table left the transaction, the session would forget its reads. */
-    if (table->joined &&
-        (table->wrote || (table->link->joined_count == 1 && vtabi_txn_has_reads(table->link))))
+    if (table->joined && table->wrote)
         return SQLITE_LOCKED;
-    int rc = vtabi_shadow_drop(table, &err);
+    int rc = vtabi_txn_prepare_drop(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_shadow_drop(table, &err);
     if (rc != BASE_OK) {
         /* SQLite discards the message of xDestroy and shows only the text of the result code. */
         sqlite3_log(SQLITE_ERROR, "%s", err.text);

@@ -97,7 +97,10 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         link->synced_count = 0;
         link->sync_round = 1;
         link->savepoint_count = 0;
-        link->has_updated = false;
+        link->has_updated = link->has_cql_write = false;
+        node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
+                                                   ? NODE_READS_SEPARATE
+                                                   : NODE_READS_TRANSACTION);
     }
     table->joined = true;
     table->wrote = false;
@@ -127,10 +130,11 @@ void vtabi_txn_leave(struct vtabi_table *table)
  * database and resets changes(), so it is the last resort. */
 static int enlist(struct vtabi_link *link, struct base_err *err)
 {
+    const unsigned joined_before = link->joined_count;
     link->host->enlisting = link;
     int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
     link->host->enlisting = NULL;
-    if (rc == BASE_OK && !link->joined_count)
+    if (rc == BASE_OK && link->joined_count == joined_before)
         rc = base_err_set(err, BASE_E_EXISTS, "a table named ringlet_enlist hides ours: rename it");
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
 }
@@ -162,6 +166,24 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
                                                                  : NODE_READS_UNKNOWN_START;
     node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded);
     return BASE_OK;
+}
+
+int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
+{
+    int rc = vtabi_txn_has_reads(link) && !link->joined_count
+                 ? vtabi_txn_prepare_access(link, true, err)
+                 : BASE_OK;
+    link->has_cql_write = true;
+    return rc;
+}
+
+int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    if (!table->joined || link->joined_count > 1 ||
+        !(link->has_cql_write || vtabi_txn_has_reads(link)))
+        return BASE_OK;
+    return enlist(link, err);
 }
 
 int vtabi_txn_begin(sqlite3_vtab *vtab)

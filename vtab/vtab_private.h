@@ -53,6 +53,7 @@ struct vtabi_link {
     unsigned joined_count, synced_count, sync_round;
     int savepoint_count; /* SQLite's savepoints 0 to this minus 1 are known to the session */
     bool has_updated;    /* xUpdate has been called in this transaction */
+    bool has_cql_write;  /* ringlet_cql may have buffered a write in it */
     /* Reads of transactional tables (txn.c). */
     enum node_read_scope recorded; /* the scope of the reads that the session may have recorded */
     bool is_looking_up_rows;       /* a cursor is opening a read by whole primary key */
@@ -511,6 +512,11 @@ bool vtabi_txn_has_reads(struct vtabi_link *link);
 /* Returns INVALID if the open transaction has written the same table of a cluster through another
  * address, whose buffered writes this table would not see. The table must be bound. */
 BASE_MUST int vtabi_txn_check_alias(const struct vtabi_table *table, struct base_err *err);
+/* Keeps the link in the SQL transaction if the table, which is being dropped, was its only member
+ * and the session holds reads or CQL writes. */
+BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err);
+/* Precedes a write by ringlet_cql. It must wait for COMMIT if the transaction has reads to validate. */
+BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err);
 /* Stands in for xBegin before the first write to a table that the transaction has created. Returns
  * an SQLite result code. */
 int vtabi_txn_begin_created(sqlite3_vtab *vtab);

@@ -78,7 +78,8 @@ static void free_stream(struct node_read *read)
     read->stream = (struct nodei_stream){0};
 }
 
-/* A materialized view is updated at commit, so it cannot show the transaction's own writes. */
+/* A materialized view is updated at commit, so it cannot show the transaction's own writes. A
+ * statement outside BEGIN does not expect to see them. */
 static int check_view_readable(struct node_session *session, const struct base_table *view,
                                struct base_err *err)
 {
@@ -88,7 +89,7 @@ static int check_view_readable(struct node_session *session, const struct base_t
     cmd.table_id = view->view->table_id;
     cmd.slices = base_slices_all;
     int rc = nodei_refuse_unchecked(session, view, "a materialized view", err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && session->read_scope == NODE_READS_TRANSACTION)
         rc = nodei_txn_source(session, &cmd, &own, err);
     if (own) {
         rc = own->ops->partition(own, &written, err);
