@@ -515,7 +515,7 @@ BASE_MUST int vtabi_txn_check_alias(const struct vtabi_table *table, struct base
 /* Keeps the link in the SQL transaction if the table, which is being dropped, was its only member
  * and the session holds reads or CQL writes. */
 BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err);
-/* Precedes a write by ringlet_cql. It must wait for COMMIT if the transaction has reads to validate. */
+/* Precedes a write by ringlet_cql, which waits for COMMIT if there are reads to validate. */
 BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err);
 /* Stands in for xBegin before the first write to a table that the transaction has created. Returns
  * an SQLite result code. */
