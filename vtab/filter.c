@@ -1,6 +1,7 @@
 /* Operands of comparisons, and filters: terms on columns that are not part of the key lookup, which
  * the cursor evaluates on each decoded row. A NULL never matches. */
 #include "base/schema/schema.h"
+#include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
 
 #include <float.h>
@@ -45,14 +46,15 @@ bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
            base_value_validate(type, text_of(in), NULL) == BASE_OK;
 }
 
-bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal,
-                                 bool is_equality)
+bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct base_column *column,
+                                 sqlite3_value *in, bool is_literal, bool is_equality)
 {
-    if (!base_type_is_textual(type) || is_literal)
+    if (!base_type_is_textual(column->type) || is_literal)
         return false;
     const int kind = sqlite3_value_type(in);
     return (kind == SQLITE_INTEGER || kind == SQLITE_FLOAT) &&
-           !(is_equality && sqlite3_value_frombind(in));
+           (!is_equality || !sqlite3_value_frombind(in) ||
+            vtabi_is_join_column(table->host->db, column->name));
 }
 
 int vtabi_alternative_class(const struct base_type *type)
@@ -238,7 +240,7 @@ int vtabi_filters_parse(const struct vtabi_table *table, const struct vtabi_bind
         const struct base_column *column = binding->columns[filter->column - table->column_first];
         if (!column)
             filter->never = true; /* dropped since the plan was made: NULL */
-        else if (vtabi_may_compare_as_number(column->type, argv[i], literals >> i & 1,
+        else if (vtabi_may_compare_as_number(table, column, argv[i], literals >> i & 1,
                                              filter->op == '='))
             filter->ignored = true;
         else if (filter->op == '~')

@@ -156,6 +156,8 @@ static bool compares_by_type(const struct planner *p, int i)
     if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
         return false;
     const char *collation = sqlite3_vtab_collation(p->info, i);
+    if (vtabi_has_zeros(column->type) && !is_equality(p->info->aConstraint[i].op))
+        return sqlite3_stricmp(collation, "BINARY") == 0; /* 'NaN' and 'Infinity' are text */
     if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
         sqlite3_stricmp(collation, vtabi_collation(column->type)) == 0)
         return true;

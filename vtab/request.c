@@ -176,7 +176,7 @@ static int add_matches(struct destination *to, const struct base_column *column,
                        bool literal)
 {
     int rc = BASE_OK;
-    if (vtabi_may_compare_as_number(column->type, in, literal, true))
+    if (vtabi_may_compare_as_number(to->request->table, column, in, literal, true))
         rc = vtabi_key_search(to->request, column, in, add_found_key, to, to->err);
     return rc == BASE_OK ? add_operand(to->request, to->lists, to->list, column, in, to->err) : rc;
 }
@@ -415,11 +415,12 @@ struct bound {
 };
 
 /* Returns true if a bound on a text column has no position among the stored keys. */
-static bool is_unusable_bound(const struct base_type *type, sqlite3_value *in, bool literal)
+static bool is_unusable_bound(const struct vtabi_table *table, const struct base_column *column,
+                              sqlite3_value *in, bool literal)
 {
-    return vtabi_may_compare_as_number(type, in, literal, false) ||
-           (base_type_is_textual(type) && sqlite3_value_type(in) == SQLITE_TEXT &&
-            !vtabi_is_valid_text(type, in));
+    return vtabi_may_compare_as_number(table, column, in, literal, false) ||
+           (base_type_is_textual(column->type) && sqlite3_value_type(in) == SQLITE_TEXT &&
+            !vtabi_is_valid_text(column->type, in));
 }
 
 /* Converts argv[argument]. Sets *nothing if no value satisfies the bound. */
@@ -429,7 +430,7 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
 {
     struct base_buf value;
     enum base_operand operand;
-    if (is_unusable_bound(column->type, argv[argument], is_literal(request, argument)))
+    if (is_unusable_bound(request->table, column, argv[argument], is_literal(request, argument)))
         return BASE_OK;
     base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_operand(request->table, column, argv[argument], &operand, &value, err);

@@ -305,11 +305,11 @@ void vtabi_set_zero(struct base_buf *buf, size_t at, bool negative);
 bool vtabi_has_value_index(const struct base_table *table, const struct base_column *column);
 /* Returns true if `in` is TEXT that a column of this textual type can hold. */
 bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in);
-/* Returns true if the type is textual and `in` is a number that may have numeric affinity. SQLite
+/* Returns true if the column is textual and `in` is a number that may have numeric affinity. SQLite
  * then converts the column's values to numbers. A literal has no affinity. A parameter has one only
- * if SQLite substitutes it for a column; an equality disregards that, so that it stays a lookup. */
-bool vtabi_may_compare_as_number(const struct base_type *type, sqlite3_value *in, bool is_literal,
-                                 bool is_equality);
+ * if SQLite substitutes it for a column, as in `t.a = l.b AND l.b = ?`. */
+bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct base_column *column,
+                                 sqlite3_value *in, bool is_literal, bool is_equality);
 /* Returns the storage class (SQLITE_*) of a second way to write the type's values, which SQLite
  * cannot compare with the first: TEXT 'true' for a boolean. Returns 0 if there is none. */
 int vtabi_alternative_class(const struct base_type *type);

@@ -119,6 +119,61 @@ bool vtabi_is_insert_returning(sqlite3 *db, const char *table)
     return false;
 }
 
+/* Join conditions. */
+
+/* Returns the name in a token, without quotes, or an empty slice if the token is not a name. */
+static struct base_slice read_name(struct base_slice token)
+{
+    if (token.len > 2 && strchr("\"`[", token.data[0]))
+        return base_slice(token.data + 1, token.len - 2);
+    const bool is_word =
+        token.len && vtabi_is_word_byte(token.data[0]) && !strchr("0123456789$", token.data[0]);
+    return is_word ? token : (struct base_slice){0};
+}
+
+/* Returns the last part of the qualified name that follows "=" or "==", or an empty slice. */
+static struct base_slice read_right_column(struct base_slice text)
+{
+    struct base_slice token = vtabi_next_token(&text);
+    while (vtabi_token_is(token, "=") || vtabi_token_is(token, "("))
+        token = vtabi_next_token(&text);
+    while (vtabi_token_is(vtabi_next_token(&text), "."))
+        token = vtabi_next_token(&text);
+    return read_name(token);
+}
+
+static bool is_same_name(struct base_slice a, struct base_slice b)
+{
+    return a.len == b.len &&
+           sqlite3_strnicmp((const char *)a.data, (const char *)b.data, (int)a.len) == 0;
+}
+
+static bool joins_on(struct base_slice text, struct base_slice column)
+{
+    struct base_slice left = {0};
+    for (bool is_parameter = false; text.len;) {
+        const struct base_slice token = vtabi_next_token(&text);
+        if (vtabi_token_is(token, "using") || vtabi_token_is(token, "natural"))
+            return true;
+        if (left.len && (vtabi_token_is(token, "=") || vtabi_token_is(token, "is"))) {
+            const struct base_slice right = read_right_column(text);
+            if (right.len && (is_same_name(left, column) || is_same_name(right, column)))
+                return true;
+        }
+        left = is_parameter ? (struct base_slice){0} : read_name(token);
+        is_parameter = vtabi_token_is(token, ":") || vtabi_token_is(token, "@");
+    }
+    return false;
+}
+
+bool vtabi_is_join_column(sqlite3 *db, struct base_slice column)
+{
+    for (sqlite3_stmt *s = next_running(db, NULL); s; s = next_running(db, s))
+        if (joins_on(text_of(s), column))
+            return true;
+    return false;
+}
+
 /* SET lists. */
 
 /* Advances *text past "UPDATE ... SET". Returns true if the target is `table`. */

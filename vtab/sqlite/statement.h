@@ -9,6 +9,8 @@
 #include <sqlite3ext.h>
 #include <stdbool.h>
 
+#include "base/bytes.h"
+
 /* Returns the number of statements that have been stepped and not yet finished or reset. */
 unsigned vtabi_running_statement_count(sqlite3 *db);
 
@@ -17,6 +19,10 @@ bool vtabi_is_single_row_insert(sqlite3 *db, const char *table);
 
 /* Returns true if an INSERT into `table` with a RETURNING clause is writing its rows. */
 bool vtabi_is_insert_returning(sqlite3 *db, const char *table);
+
+/* Returns true if a running statement may equate a column of this name with another column. Views
+ * and triggers are not searched. */
+bool vtabi_is_join_column(sqlite3 *db, struct base_slice column);
 
 /* Returns true if a running UPDATE of `table` names `column` on the left in its SET list. The
  * statements of triggers are not searched. */

@@ -35,6 +35,10 @@ def names(columns, prefix=""):
     return ", ".join([prefix + column.name for column in columns])
 
 
+def rejected_values(table, column):
+    return literal(INVALID) + (", '', x''" if [column] == table.partition else "")
+
+
 def match_columns(columns, row):
     return " AND ".join(f"{column.name} = {row}.{column.name}" for column in columns)
 
@@ -70,8 +74,7 @@ def model_table(table):
             text += f" COLLATE as_{column.type.identifier}"
         if column in table.partition or column in table.clustering and table.kind != STATIC:
             text += " NOT NULL"
-        rejected = literal(INVALID) + (", '', x''" if [column] == table.partition else "")
-        columns.append(f"{text} CHECK ({column.name} NOT IN ({rejected}) OR {column.name} IS NULL"
+        columns.append(f"{text} CHECK ({column.name} NOT IN ({rejected_values(table, column)}) OR {column.name} IS NULL"
                        f" OR reject({column.name}))")
     if table.kind == STATIC:  # The clustering columns can be NULL, so they cannot be in the primary key.
         key = f"id PRIMARY KEY DEFAULT (randomblob(16)), UNIQUE ({names(table.key)})"
@@ -87,10 +90,10 @@ def model_table(table):
     statements = [f"CREATE TABLE {name}({', '.join(columns)}, {key}) WITHOUT ROWID",
                   f"CREATE TRIGGER {name}_inserted AFTER INSERT ON {name} BEGIN {clear} END",
                   f"CREATE TRIGGER {name}_updated AFTER UPDATE ON {name} BEGIN {mark_moved}{clear} END"]
-    if len(table.partition) == 1:  # Ringlet rejects an empty partition key before it looks for NULL in other columns.
-        value = f"new.{table.partition[0].name}"
-        statements.append(f"CREATE TRIGGER {name}_inserting BEFORE INSERT ON {name} WHEN {value} IN ('', x'')"
-                          f" BEGIN SELECT reject({value}); END")
+    # Ringlet checks the key columns in order, so an invalid value is reported before a NULL in a later column.
+    cases = "".join(f" WHEN new.{column.name} IS NULL THEN 0 WHEN new.{column.name} IN ({rejected_values(table, column)})"
+                    f" THEN reject(new.{column.name})" for column in table.key)
+    statements.append(f"CREATE TRIGGER {name}_inserting BEFORE INSERT ON {name} BEGIN SELECT CASE{cases} END; END")
     return statements + (model_static_column(table) if table.kind == STATIC else [])
 
 

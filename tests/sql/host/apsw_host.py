@@ -122,6 +122,9 @@ class Default(unittest.TestCase):
         self.rows("INSERT INTO words VALUES (1, '10'); CREATE TABLE l(n INTEGER); INSERT INTO l VALUES (9)")
         found = self.db.execute("SELECT c FROM words CROSS JOIN l WHERE p = 1 AND c >= n AND n = ?", (9,))
         self.assertEqual(found.fetchall(), [("10",)])
+        self.rows("INSERT INTO words VALUES (1, '09')")
+        found = self.db.execute("SELECT c FROM l JOIN words w ON w.c = l.n WHERE p = 1 AND n = ?", (9,))
+        self.assertEqual(found.fetchall(), [("09",)])
 
     def test_schema_may_not_use_the_rest(self):
         for i, source in enumerate(DIRECT_ONLY + ["* FROM " + module for module in DIRECT_ONLY_MODULES]):
