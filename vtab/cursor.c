@@ -8,6 +8,7 @@
  *    one's rows are taken; and of a join's next keys (ahead.h).
  * 5. LIMIT only sizes the first read. If SQLite asks for more rows, the cursor repeats the read
  *    without a limit and skips the rows that it has already returned. */
+#include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
 
 #include <stdio.h>
@@ -304,6 +305,22 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
     return rc == BASE_OK ? put_equalities(c, err) : rc;
 }
 
+/* The planner may have attributed a foreign collation to a row-value IN. Returns INVALID if the
+ * statement has none, because the term then really compares under that collation. */
+static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct base_err *err)
+{
+    const struct vtabi_table *table = table_of(c);
+    if (!vtabi_has_row_value_in(table->host->db))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s: SQLite does not tell a virtual table why a column is compared "
+                            "under the collation of another type: put this table's column on the "
+                            "left of =, or write + before it",
+                            table->name);
+    c->request.notes.assumes_row_value = false;
+    vtabi_plan_set_notes(idx_str, &c->request.notes);
+    return BASE_OK;
+}
+
 static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
                             struct base_err *err)
 {
@@ -314,6 +331,8 @@ static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sql
     c->expected_rows = read_limit(&c->plan, argv + limit_at);
     int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
     c->request.consistency = c->consistency;
+    if (rc == BASE_OK && c->request.notes.assumes_row_value)
+        rc = check_assumed_row_value(c, idx_str, err);
     if (rc == BASE_OK)
         rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
     if (rc == BASE_OK && c->plan.allow) {

@@ -234,6 +234,12 @@ static bool use_constraint(struct planner *p, int i)
         is_equality(p->info->aConstraint[i].op) &&
         sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
         p->notes.binary |= (uint64_t)1 << p->argc;
+    if (column && strcmp(vtabi_sql_type(column->type), "TEXT") == 0) {
+        const char *collation = sqlite3_vtab_collation(p->info, i);
+        p->notes.assumes_row_value |=
+            sqlite3_stricmp(collation, "BINARY") != 0 &&
+            sqlite3_stricmp(collation, vtabi_collation(column->type)) != 0;
+    }
     pass_operand(p, i);
     p->info->aConstraintUsage[i].omit = is_exact(p, i);
     p->plan.in |= in;

@@ -42,7 +42,8 @@ struct vtabi_plan_notes {
     uint64_t literals;     /* bit i is set if argument i is a literal in the statement */
     uint64_t binary; /* bit i is set if SQLite reported BINARY for a type with its own collation */
     bool allows_filtering;
-    bool ordered, unique; /* the plan has promised SQLite an order; at most one row */
+    bool ordered, unique;   /* the plan has promised SQLite an order; at most one row */
+    bool assumes_row_value; /* a term was used although it has the collation of another type */
     /* xFilter sets these, so that the statement's text is searched only once. */
     bool has_no_hidden_collation, has_no_row_value_in;
 };

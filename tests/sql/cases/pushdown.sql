@@ -96,3 +96,10 @@ INSERT INTO spelled VALUES ('5', 1), ('05', 2);
 CREATE TABLE five(i INTEGER);
 INSERT INTO five VALUES (5);
 SELECT i FROM five LEFT JOIN spelled ON k = i;
+-- A text key is not looked up by its bytes if it is compared as a decimal: expect a refusal, then 1.
+CREATE VIRTUAL TABLE amounts USING ringlet(keyspace='lab', a DECIMAL PRIMARY KEY, b DECIMAL);
+CREATE VIRTUAL TABLE mixed USING ringlet(keyspace='lab', q DECIMAL, p TEXT, PRIMARY KEY (q, p));
+INSERT INTO amounts VALUES ('7', '1');
+INSERT INTO mixed VALUES ('7', '1.0');
+SELECT count(*) FROM amounts CROSS JOIN mixed ON b = p AND a = q WHERE amounts.allow_filtering = 1;
+SELECT count(*) FROM amounts CROSS JOIN mixed ON b = +p AND a = q WHERE amounts.allow_filtering = 1;
