@@ -17,6 +17,7 @@ include tests/upgrade/Makefile.inc
 include tests/drivers/Makefile.inc
 include tests/dashboard/Makefile.inc
 include tests/judge/Makefile.inc
+include tests/soak/Makefile.inc
 include tests/packages/Makefile.inc
 include tests/examples/Makefile.inc
 include tests/fuzz/Makefile.inc

@@ -1,0 +1,217 @@
+"""Faults and operations of the soak test. Each one returns when it has undone what an operator would have to undo."""
+import contextlib
+import glob
+import os
+import shutil
+import subprocess
+import time
+
+from cluster_fixture import TIMEOUT, wait_until
+
+DISK_SIZE = "1g"
+FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+REPLICATION = {"class": "NetworkTopologyStrategy", "dc1": 3, "dc2": 2}
+
+
+class Faults:
+    """Owns the nodes: three in dc1 and two in dc2, and at times a fourth in dc1."""
+
+    def __init__(self, cluster, client, rng, log, private_disks):
+        self.cluster, self.client, self.rng, self.log = cluster, client, rng, log
+        self.private_disks = private_disks
+        self.hours_ahead = 0
+        self.extra = None
+        self.replication = dict(REPLICATION)
+        self.nodes = [self.add(dc) for dc in ("dc1", "dc1", "dc2", "dc1", "dc2")]
+        self.available = [self.crash, self.restart, self.pause, self.lose_data_centre, self.flip_bits, self.lose_file,
+                          self.change_addresses, self.join_or_leave, self.replace, self.change_replication,
+                          self.maintain]
+        if private_disks:
+            self.available.append(self.fill_disk)
+        if FAKETIME:
+            self.available.append(self.restore_old_copy)
+
+    def add(self, dc):
+        node = self.cluster.add("--dc", dc)
+        node.disk, node.data = node.data, node.data + "/data"
+        os.mkdir(node.disk)
+        if self.private_disks:
+            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=" + DISK_SIZE, "none", node.disk], check=True)
+        node.host = self.unused_host()
+        self.set_clock(node)
+        return node
+
+    def close(self):
+        for node in self.cluster.nodes:
+            node.kill()
+            if self.private_disks:
+                subprocess.run(["umount", node.disk], check=True)
+
+    def unused_host(self):
+        used = {node.host for node in self.cluster.nodes}
+        return self.rng.choice(sorted({f"{self.cluster.subnet}.{i}" for i in range(1, 30)} - used))
+
+    def set_clock(self, node):
+        if self.hours_ahead:
+            node.prefix = ["env", "LD_PRELOAD=" + FAKETIME[0], f"FAKETIME=+{self.hours_ahead}h", "NO_FAKE_STAT=1",
+                           "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0"]
+
+    def pick(self):
+        node = self.rng.choice(self.cluster.running())
+        self.log(f"  {node.name} at {node.host}")
+        return node
+
+    def linger(self):
+        time.sleep(self.rng.uniform(0.5, 4))
+
+    def start(self, nodes):
+        for node in nodes:
+            node.spawn()
+        self.cluster.wait_up()
+
+    def run_tool(self, node, *arguments):
+        wait_until(f"{' '.join(arguments)} on {node.name}", lambda: node.tool(*arguments) is not None)
+
+    def wait_healthy(self):
+        """Waits until no range is moving or fenced, so that no fault destroys the last copy of a write."""
+        self.cluster.wait_up()
+        for node in self.cluster.running():
+            wait_until(f"{node.name} to recover", lambda: not (
+                node.tool("netstats")["streams"]["ranges_moving"] or node.metric("ringlet_degraded")))
+
+    def crash(self):
+        """SIGKILL and an immediate restart, up to three times."""
+        node = self.pick()
+        for _ in range(self.rng.randint(1, 3)):
+            node.kill()
+            node.start()
+            time.sleep(self.rng.uniform(0, 0.5))
+
+    def restart(self):
+        node = self.pick()
+        node.stop()
+        self.linger()
+        node.start()
+
+    def pause(self):
+        node = self.pick()
+        node.pause()
+        self.linger()
+        node.resume()
+
+    def lose_data_centre(self):
+        nodes = [node for node in self.nodes if "dc2" in node.options]
+        for node in nodes:
+            node.kill()
+        self.linger()
+        self.start(nodes)
+
+    def sstables(self, node):
+        return sorted(glob.glob(node.data + "/store/sst/*"))
+
+    def flip_bits(self):
+        """Corrupts files under a running node. Clients, compaction or `verify` find the corruption."""
+        node = self.pick()
+        self.run_tool(node, "flush")
+        for path in self.rng.choices(self.sstables(node), k=3):
+            with contextlib.suppress(FileNotFoundError), open(path, "r+b") as file:  # compaction may remove it
+                offset = self.rng.randrange(max(1, os.fstat(file.fileno()).st_size))
+                for byte in os.pread(file.fileno(), 1, offset):
+                    os.pwrite(file.fileno(), bytes([byte ^ 1 << self.rng.randrange(8)]), offset)
+        if self.rng.random() < 0.5:  # empties the caches
+            node.kill()
+            node.start()
+        self.linger()
+        node.run("verify")
+
+    def lose_file(self):
+        node = self.pick()
+        node.stop()
+        os.remove(self.rng.choice(self.sstables(node)))
+        node.start()
+
+    def fill_disk(self):
+        node = self.pick()
+        mount = ["mount", "-o"]
+        used = shutil.disk_usage(node.disk).used
+        subprocess.run([*mount, f"remount,size={used + (64 << 20)}", node.disk], check=True)
+        filler = node.disk + "/filler"
+        with contextlib.suppress(OSError), open(filler, "wb", buffering=0) as file:
+            while True:
+                file.write(bytes(1 << 20))
+        node.run("flush")
+        self.linger()
+        if self.rng.random() < 0.5:
+            node.kill()
+            node.spawn()
+            self.linger()
+        os.remove(filler)
+        subprocess.run([*mount, "remount,size=" + DISK_SIZE, node.disk], check=True)
+
+    def change_addresses(self):
+        """Restarts one, two or all nodes at new addresses or at each other's, with one correct seed."""
+        running = self.cluster.running()
+        nodes = self.rng.sample(running, self.rng.choice((1, 2, len(running))))
+        for node in nodes:
+            self.rng.choice((node.kill, node.stop))()
+        hosts = [node.host for node in nodes]
+        swap = len(nodes) > 1 and self.rng.random() < 0.5
+        for node, other_host in zip(nodes, hosts[1:] + hosts[:1]):
+            node.host = other_host if swap else self.unused_host()
+            self.log(f"  {node.name} moves to {node.host}")
+        seed = self.rng.choice(running).host
+        for node in nodes:
+            node.seeds = [seed]
+        self.start(nodes)
+        for node in nodes:
+            node.seeds = None
+
+    def join_or_leave(self):
+        if self.extra:
+            self.extra.tool("decommission")
+            self.extra.process.wait(TIMEOUT)
+            self.extra.process = self.extra = None
+        else:
+            self.extra = self.add("dc1")
+            self.extra.start()
+
+    def replace(self):
+        node = self.pick()
+        node.kill()
+        shutil.rmtree(node.data)
+        node.start("--replace=" + node.host)
+
+    def change_replication(self):
+        self.replication["dc2"] = 3 - self.replication["dc2"]
+        wait_until("ALTER KEYSPACE", lambda: [self.client.cql(f"ALTER KEYSPACE soak WITH replication = {self.replication}")])
+
+    def maintain(self):
+        node = self.pick()
+        for command in (["flush"], self.rng.choice((["repair", "soak"], ["repair", "-full", "soak"])), ["compact"]):
+            self.run_tool(node, *command)
+
+    def restore_old_copy(self):
+        """Starts a node from a copy that is older than deletions which the other replicas have purged."""
+        node = self.pick()
+        copy = self.cluster.directory + "/copy"
+        node.stop()
+        subprocess.run(["cp", "-a", node.data, copy], check=True)
+        self.start([node])
+        self.linger()
+        running = self.cluster.running()
+        self.hours_ahead += 5
+        for other in running:
+            other.stop()
+        for other in running:
+            self.set_clock(other)
+            other.spawn("--repair_interval=2s")
+        self.cluster.wait_up()
+        horizon = time.time() + (self.hours_ahead - 2) * 3600
+        for other in running:
+            wait_until("the purge horizon to advance", lambda: other.tool("status")["repaired_at"] > horizon)
+            self.run_tool(other, "flush")
+            self.run_tool(other, "compact")
+        node.stop()
+        shutil.rmtree(node.data)
+        shutil.move(copy, node.data)
+        node.start()
