@@ -15,6 +15,8 @@ libbase_la_SOURCES = \
 	base/compress.h \
 	base/consistency.c \
 	base/consistency.h \
+	base/health/degraded.c \
+	base/health/degraded.h \
 	base/digest.c \
 	base/digits.c \
 	base/digits.h \

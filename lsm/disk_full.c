@@ -4,7 +4,9 @@
  * It is full while a write was refused for it not long ago and none was taken since, or a flush, a
  * compaction or an index build waits to be tried again because of it. "Not long ago", for nobody
  * may write any more: then only the next write finds out. */
+#include "base/health/degraded.h"
 #include "base/log.h"
+#include "lsm/commitlog/commitlog.h"
 #include "lsm/store_private.h"
 
 #define REFUSED_LATELY_NS UINT64_C(30000000000)
@@ -15,13 +17,15 @@ static bool refused_lately(struct lsm_store *store)
     return at && lsmi_now_ns(store) - (at - 1) < REFUSED_LATELY_NS;
 }
 
-static bool a_job_waits(struct lsm_store *store)
+/* Returns true if a background job of any table last failed with `code` (BASE_OK: with any code),
+ * and copies its error to `err`, which may be NULL. */
+static bool find_failing_job(struct lsm_store *store, int code, struct base_err *err)
 {
     size_t count;
     struct lsm_table **tables = lsmi_tables_snapshot(store, &count);
     bool waits = false;
     for (size_t i = 0; i < count; i++) {
-        waits |= lsmi_table_is_failing(tables[i], BASE_E_NOSPACE, NULL);
+        waits |= lsmi_table_is_failing(tables[i], code, err);
         lsmi_table_release(tables[i]);
     }
     free(tables);
@@ -48,8 +52,8 @@ void lsmi_space_found(struct lsm_store *store, bool by_write)
 {
     if (by_write)
         atomic_store(&store->refused_ns, 0);
-    if (atomic_load(&store->full_said) && !refused_lately(store) && !a_job_waits(store) &&
-        atomic_exchange(&store->full_said, false))
+    if (atomic_load(&store->full_said) && !refused_lately(store) &&
+        !find_failing_job(store, BASE_E_NOSPACE, NULL) && atomic_exchange(&store->full_said, false))
         base_logf(store->options.log, BASE_LOG_INFO, "there is space on the disk again");
 }
 
@@ -57,5 +61,20 @@ void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats)
 {
     stats->writes_refused_full = atomic_load(&store->refused);
     stats->refuses_writes = refused_lately(store);
-    stats->disk_full = stats->refuses_writes || a_job_waits(store);
+    stats->disk_full = stats->refuses_writes || find_failing_job(store, BASE_E_NOSPACE, NULL);
+}
+
+void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
+{
+    struct lsmi_log_stats log;
+    struct base_err err;
+    lsmi_log_get_stats(store->log, &log);
+    if (log.stopped)
+        base_degraded_add(report, BASE_DEGRADED_STORE_STOPPED,
+                          "the store stopped writing after a failed write; see the log");
+    if (refused_lately(store))
+        base_degraded_add(report, BASE_DEGRADED_DISK_FULL,
+                          "the disk is full: writes are refused until there is space, reads go on");
+    if (find_failing_job(store, BASE_OK, &err))
+        base_degraded_add(report, BASE_DEGRADED_MAINTENANCE_FAILING, "%s", err.text);
 }

@@ -23,6 +23,7 @@
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/sstable.h"
 
+struct base_degraded;
 struct base_clock;
 struct base_executor;
 struct base_fs;
@@ -299,6 +300,8 @@ struct lsm_stats {
 };
 void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats);
 void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats);
+/* Adds the store's degraded states to `report` (base/health/degraded.h). Does no I/O. Any thread. */
+void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report);
 
 /* Offline tools (ringlet sstable); files that may be damaged: lsm/inspect.h. */
 

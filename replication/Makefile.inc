@@ -31,6 +31,7 @@ libreplication_la_SOURCES = \
 	replication/metadata/checkpoint.c \
 	replication/metadata/entry.c \
 	replication/metadata/form.c \
+	replication/metadata/freshness.c \
 	replication/metadata/guest.c \
 	replication/metadata/join.c \
 	replication/metadata/join_private.h \

@@ -240,7 +240,11 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *r
     unsigned status = 0;
     base_buf_init(&answer, ANSWER_SIZE_MAX);
     int rc = ask(cluster, node, "/readyz", &answer, &status, &err);
-    bool ready = rc == BASE_OK && status == 200;
+    /* The only running member of a larger cluster is isolated, and has nothing to wait for. If
+     * others run, the check of their status below fails instead. */
+    bool ready =
+        rc == BASE_OK &&
+        (status == 200 || (answer.len && memmem(answer.data, answer.len, "isolated: ", 10)));
     if (rc != BASE_OK)
         snprintf(why, size, "%s does not answer (%.300s)", node->name, err.text);
     else if (!ready)

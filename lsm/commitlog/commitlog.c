@@ -91,6 +91,7 @@ static void stop(struct lsmi_log *log, const struct base_err *cause)
 {
     if (log->cause.code == BASE_OK)
         log->cause = *cause;
+    log->stopped = true;
     pthread_cond_broadcast(&log->changed);
 }
 
@@ -508,13 +509,11 @@ uint64_t lsmi_log_size(struct lsmi_log *log)
 
 void lsmi_log_get_stats(struct lsmi_log *log, struct lsmi_log_stats *stats)
 {
-    pthread_mutex_lock(&log->lock);
     *stats = (struct lsmi_log_stats){.size_bytes = log->size_bytes,
                                      .segment_count = log->segment_count,
                                      .syncs = log->syncs,
                                      .records = log->records,
-                                     .stopped = log->cause.code != 0};
-    pthread_mutex_unlock(&log->lock);
+                                     .stopped = log->stopped};
 }
 
 /* Opening and closing. */

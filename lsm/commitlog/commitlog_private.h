@@ -48,7 +48,9 @@ struct lsmi_log {
     uint64_t dirty;   /* end of the last group: synced >= dirty means nothing is to be synced */
     struct base_buf buf;
     uint8_t tail[LSMI_LOG_BLOCK]; /* what the block of `offset` holds before it */
-    uint64_t syncs, records, segment_count;
+    /* Statistics are read without the lock, which a stalled write may hold. */
+    _Atomic uint64_t syncs, records, segment_count;
+    atomic_bool stopped; /* `cause` is set */
     _Atomic uint64_t position;
     _Atomic uint64_t size_bytes;
     atomic_bool want_spare; /* half of the newest segment is used */

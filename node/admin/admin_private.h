@@ -2,6 +2,7 @@
 #ifndef NODE_ADMIN_ADMIN_PRIVATE_H
 #define NODE_ADMIN_ADMIN_PRIVATE_H
 
+#include "base/health/degraded.h"
 #include "base/json.h"
 #include "replication/core/ports.h"
 
@@ -53,6 +54,7 @@ struct nodei_view {
     unsigned version; /* that all members speak */
     enum repl_stage stage;
     char stage_text[256];
+    struct base_degraded degraded; /* this node's own states */
     bool hints_enabled, hints_paused;
     struct repl_stats stats;
     struct repl_streaming_stats streaming;

@@ -69,6 +69,7 @@ static void visit_cluster(void *ctx, struct repl *repl)
     view->version = repl_version(repl);
     view->stage = repl_stage(repl);
     snprintf(view->stage_text, sizeof view->stage_text, "%s", repl_stage_text(repl));
+    repl_get_degraded(repl, &view->degraded);
     view->hints_enabled = repl_hints_enabled(repl);
     view->hints_paused = repl_hints_paused(repl);
     view->stats = *repl_get_stats(repl);
@@ -83,6 +84,8 @@ static int view_alone(struct node *node, struct nodei_view *view)
     if (!view->members)
         return BASE_E_NOMEM;
     view->stage = REPL_MEMBER;
+    if (!node->guest)
+        lsm_report_degraded(node->store, &view->degraded);
     view->epoch = node_schema_epoch(node);
     view->version = nodei_versions().greatest;
     nodei_listen_address(node, view->own_address, sizeof view->own_address);
@@ -299,7 +302,34 @@ static void put_messages(struct nodei_admin *call, const struct nodei_view *view
 
 /* Status, ring. */
 
-static void put_member(struct nodei_admin *call, const struct nodei_member *member, double owns)
+/* Only this node's own causes are known in detail. The states of a member that is down are omitted,
+ * because they are out of date. */
+static void put_degraded(struct nodei_admin *call, const struct nodei_view *view,
+                         const struct nodei_member *member)
+{
+    const uint32_t states = member->self         ? view->degraded.states
+                            : member->info.alive ? member->info.degraded
+                                                 : 0;
+    if (!states)
+        return;
+    base_json_key(&call->json, "degraded");
+    base_json_open_array(&call->json);
+    for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
+        const struct base_degraded_info *info = &base_degraded_states[state];
+        if (!base_degraded_has(states, state))
+            continue;
+        base_json_open_object(&call->json);
+        nodei_admin_str(call, "state", info->name);
+        nodei_admin_str(call, "cause", member->self ? view->degraded.causes[state] : info->cause);
+        nodei_admin_str(call, "remedy", info->remedy);
+        nodei_admin_bool(call, "ready", info->ready_code == BASE_OK);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+}
+
+static void put_member(struct nodei_admin *call, const struct nodei_view *view,
+                       const struct nodei_member *member, double owns)
 {
     char id[37], code[3] = {member->info.alive ? 'U' : 'D',
                             member->joining   ? 'J'
@@ -325,6 +355,7 @@ static void put_member(struct nodei_admin *call, const struct nodei_member *memb
     nodei_admin_bool(call, "voter", member->voter);
     nodei_admin_u64(call, "messages_version", member->version);
     put_clock(call, member);
+    put_degraded(call, view, member);
     nodei_admin_bool(call, "left_out", member->left_out);
     nodei_admin_bool(call, "self", member->self);
     base_json_close_object(&call->json);
@@ -370,7 +401,7 @@ static int put_members(struct nodei_admin *call, const struct nodei_view *view)
     base_json_key(&call->json, "nodes");
     base_json_open_array(&call->json);
     for (size_t i = 0; rc == BASE_OK && i < view->member_count; i++)
-        put_member(call, &view->members[i], owns[i]);
+        put_member(call, view, &view->members[i], owns[i]);
     base_json_close_array(&call->json);
     free(owns);
     return rc;

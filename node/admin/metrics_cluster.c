@@ -238,6 +238,19 @@ static void put_peers(struct nodei_metrics *m, const struct nodei_view *view)
     }
 }
 
+static void put_degraded(struct nodei_metrics *m, const struct nodei_view *view)
+{
+    char labels[LABEL_LEN_MAX];
+    for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
+        snprintf(labels, sizeof labels, "state=\"%s\"", base_degraded_states[state].name);
+        nodei_metric(m, "ringlet_degraded", labels,
+                     base_degraded_has(view->degraded.states, state));
+    }
+    nodei_metric(m, "ringlet_ready", "",
+                 view->stage == REPL_MEMBER &&
+                     base_degraded_check_ready(&view->degraded, NULL) == BASE_OK);
+}
+
 static void put_view(struct nodei_metrics *m, const struct nodei_view *view)
 {
     uint64_t alive = 0, joining = 0, down_ns = 0;
@@ -291,6 +304,7 @@ int nodei_metrics_cluster(struct nodei_metrics *m, struct node *node)
         rc = nodei_on_loop(node, visit_net, &visit, NULL);
     if (rc == BASE_OK) {
         put_view(m, &view);
+        put_degraded(m, &view);
         put_counters(m, &view.stats);
         put_latencies(m, &view.stats);
         put_internode(m, &visit.net);

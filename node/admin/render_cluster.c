@@ -175,6 +175,29 @@ static void put_clocks(struct nodei_layout *l, struct base_slice nodes)
     }
 }
 
+static void put_degraded(struct nodei_layout *l, struct base_slice nodes)
+{
+    struct base_json_walk node, state;
+    base_json_walk_begin(&node, nodes);
+    while (nodei_next(l, &node)) {
+        char address[128];
+        struct base_slice states = base_json_member(node.value, "degraded");
+        if (states.len == 0)
+            continue;
+        nodei_address_text(base_json_member(node.value, "address"), address, sizeof address);
+        base_json_walk_begin(&state, states);
+        while (nodei_next(l, &state)) {
+            nodei_put(l, "Degraded: %s: ", address);
+            nodei_put_scalar(l, base_json_member(state.value, "state"));
+            nodei_put(l, ": ");
+            nodei_put_scalar(l, base_json_member(state.value, "cause"));
+            nodei_put(l, ". ");
+            nodei_put_scalar(l, base_json_member(state.value, "remedy"));
+            nodei_put(l, "\n");
+        }
+    }
+}
+
 static void put_note(struct nodei_layout *l, struct base_slice json)
 {
     if (base_slice_equal(base_json_member(json, "ownership"), BASE_SLICE_LIT("\"unknown\"")))
@@ -205,6 +228,7 @@ void nodei_show_status(struct nodei_layout *l, struct base_slice json)
 {
     struct table t = table_of(l, json);
     each_datacenter(l, t.nodes, &t, put_status_datacenter);
+    put_degraded(l, t.nodes);
     put_note(l, json);
     put_clocks(l, t.nodes);
     put_left_out(l, t.nodes);

@@ -269,6 +269,12 @@ static void on_view_built(void *ctx, struct base_uuid view_id, bool built)
     service->view_built(cluster, view_id, built);
 }
 
+static void report_degraded(void *ctx, struct base_degraded *report)
+{
+    struct nodei_cluster *cluster = ctx;
+    lsm_report_degraded(cluster->node->store, report);
+}
+
 static int64_t take_timestamp(void *ctx)
 {
     return node_timestamp(((struct nodei_cluster *)ctx)->node);
@@ -604,6 +610,7 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
         .changed = on_changed,
         .repaired = on_repaired,
         .view_built = on_view_built,
+        .report_degraded = report_degraded,
         .ctx = cluster,
     };
     if (rc == BASE_OK && !node->guest)

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/health/degraded.h"
 #include "node/admin/admin.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -18,6 +19,7 @@
 #include "node/http/http.h"
 #include "node/http/http_private.h"
 #include "node/os/os.h"
+#include "replication/replication.h"
 
 enum {
     WORKERS_MAX = 4,
@@ -274,13 +276,17 @@ static bool answer_at_once(struct nodei_api *api, struct net_http_request *reque
     return true;
 }
 
-/* /healthz: the store takes writes; /readyz: and this node is a member of its cluster. */
+/* /healthz: the store takes writes. /readyz: this node is a member of its cluster, and none of its
+ * degraded states makes it unready. */
 static void answer_health(struct nodei_api *api, struct net_http_request *request, bool ready)
 {
     struct base_err err = {0};
-    int rc = nodei_health(api->node, &err);
-    if (rc == BASE_OK && ready)
-        rc = nodei_cluster_ready(api->node, &err);
+    struct base_degraded report;
+    int rc = ready ? nodei_cluster_ready(api->node, &err) : nodei_health(api->node, &err);
+    if (rc == BASE_OK && ready) {
+        repl_get_degraded(api->node->cluster->repl, &report);
+        rc = base_degraded_check_ready(&report, &err);
+    }
     if (rc == BASE_OK)
         net_http_respond(request, 200, "text/plain", BASE_SLICE_LIT("ok\n"));
     else

@@ -15,6 +15,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes no writes"
           description: Its disk is full, or a write or sync of its commit log has failed. The log says which; after a failure it wants a restart.
+      - alert: RingletNotReady
+        expr: ringlet_degraded == 1 and on (instance) ringlet_ready == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready: {{ $labels.state }}"
+          description: Run ringlet status on that node for the cause and the remedy (operations.md, Degraded states).
+      - alert: RingletDegraded
+        expr: ringlet_degraded == 1 and on (instance) ringlet_ready == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is degraded: {{ $labels.state }}"
+          description: Run ringlet status on that node for the cause and the remedy (operations.md, Degraded states).
       - alert: RingletRequestsFail
         expr: sum by (instance) (rate(ringlet_request_timeouts_total[5m]) + rate(ringlet_request_unavailables_total[5m]) + rate(ringlet_request_failures_total[5m])) > 0.01 * sum by (instance) (rate(ringlet_requests_total[5m]))
         for: 5m

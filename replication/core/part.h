@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 
+struct base_degraded;
 struct base_err;
 struct repl;
 struct repl_inbound;
@@ -34,6 +35,8 @@ struct repli_part {
     /* A client's request begins. */
     void (*on_request)(struct repl *repl);
     void (*on_unavailable)(struct repl *repl); /* too few replicas answer: who lives, who owns? */
+    /* Adds the part's degraded states (base/health/degraded.h). Called on members only, once a second. */
+    void (*report_degraded)(const struct repl *repl, struct base_degraded *report);
 };
 
 /* For each part that has the function. */

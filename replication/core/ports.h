@@ -11,6 +11,7 @@
 
 struct base_change;
 struct base_clock;
+struct base_degraded;
 struct base_log;
 struct base_random;
 struct base_read;
@@ -220,6 +221,7 @@ enum repl_feature {
     REPL_FEATURE_COUNTERS,
     REPL_FEATURE_VIEWS,
     REPL_FEATURE_VIEW_CONDITIONS,
+    REPL_FEATURE_DEGRADED_GOSSIP,
     REPL_FEATURE_MADE_UP, /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -318,6 +320,9 @@ struct repl_ports {
     /* This node begins to build a materialized view, or has built it; after a start once more (may
      * be NULL). */
     void (*view_built)(void *ctx, struct base_uuid view_id, bool built);
+    /* Adds the degraded states of the store and the process (may be NULL). Called in every gossip
+     * round, so it must not block. */
+    void (*report_degraded)(void *ctx, struct base_degraded *report);
     void *ctx;
 };
 /* What was durable at the last stop. References are taken. */
@@ -367,6 +372,8 @@ struct repl_peer_info {
     uint32_t generation, version; /* gossip */
     uint64_t epoch;               /* the last it told, in gossip or with any message */
     uint64_t load_bytes;
+    uint32_t
+        degraded; /* the mask of its degraded states, as last gossiped (base/health/degraded.h) */
     struct repl_native native;
     double latency_ms; /* the snitch's estimate; 0: none */
     bool clock_known;

@@ -1,5 +1,6 @@
 /* The snapshots that everything is judged by: schema and members of one epoch, the placements made
  * of them, and what is known of each member. */
+#include "base/health/degraded.h"
 #include "base/schema/tombstone_gc.h"
 #include "replication/core/core.h"
 #include "replication/core/part.h"
@@ -117,6 +118,19 @@ void repli_liveness_changed(struct repl *repl, size_t member, bool alive)
 bool repl_is_alive(const struct repl *repl, struct base_uuid host_id)
 {
     return repl->is_alive(repl, host_id);
+}
+
+void repl_get_degraded(struct repl *repl, struct base_degraded *report)
+{
+    report->states = 0;
+    if (repli_is_guest(repl))
+        return;
+    repli_event_begin(repl);
+    if (repl->ports.report_degraded)
+        repl->ports.report_degraded(repl->ports.ctx, report);
+    REPLI_EACH_PART(repl, part, report_degraded)
+    part->report_degraded(repl, report);
+    repli_event_end(repl);
 }
 
 const struct repl_stats *repl_get_stats(const struct repl *repl)

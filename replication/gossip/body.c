@@ -142,6 +142,7 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
     bool detail = known->generation != state->generation || known->version < state->detail_version;
     unsigned flags = (detail ? REPLI_GOSSIP_DETAIL : 0u) |
                      (detail && native ? REPLI_GOSSIP_NATIVE : 0u) |
+                     (detail && state->degraded ? REPLI_GOSSIP_DEGRADED : 0u) |
                      (state->shutdown ? REPLI_GOSSIP_SHUTDOWN : 0u);
     int rc = put_reference(gossip, body, cursor, at);
     if (rc == BASE_OK)
@@ -154,6 +155,8 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
         rc = base_buf_put_varint(body, state->epoch);
     if (rc == BASE_OK && detail)
         rc = base_buf_put_varint(body, state->load_bytes);
+    if (rc == BASE_OK && (flags & REPLI_GOSSIP_DEGRADED))
+        rc = base_buf_put_varint(body, state->degraded);
     return rc == BASE_OK && detail && native ? put_native(body, &state->native) : rc;
 }
 
@@ -175,8 +178,8 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
     if (!get_reference(gossip, in, cursor, &at) || !base_get_u8(in, &flags) ||
         !get_version(in, &out->state) ||
         (flags & ~(REPLI_GOSSIP_DETAIL | REPLI_GOSSIP_SHUTDOWN | REPLI_GOSSIP_WANTED |
-                   REPLI_GOSSIP_NATIVE)) ||
-        ((flags & REPLI_GOSSIP_NATIVE) && !(flags & REPLI_GOSSIP_DETAIL)))
+                   REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) ||
+        ((flags & (REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) && !(flags & REPLI_GOSSIP_DETAIL)))
         return false;
     out->peer = at < gossip->count ? gossip->peers[at] : NULL;
     out->wanted = flags & REPLI_GOSSIP_WANTED;
@@ -188,10 +191,14 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
         return false;
     if (!out->has_detail)
         return true;
-    uint64_t age;
+    uint64_t age, degraded = 0;
     if (!base_get_varint(in, &age) || age > out->state.version ||
         !base_get_varint(in, &out->state.epoch) || !base_get_varint(in, &out->state.load_bytes))
         return false;
+    if ((flags & REPLI_GOSSIP_DEGRADED) &&
+        (!base_get_varint(in, &degraded) || degraded > UINT32_MAX))
+        return false;
+    out->state.degraded = (uint32_t)degraded;
     out->state.detail_version = out->state.version - (uint32_t)age;
     return !(flags & REPLI_GOSSIP_NATIVE) || get_native(in, &out->state.native);
 }

@@ -238,6 +238,7 @@ static void learn(struct repl *repl, struct repli_gossip_peer *peer,
         have->detail_version = entry->state.detail_version;
         have->epoch = entry->state.epoch;
         have->load_bytes = entry->state.load_bytes;
+        have->degraded = entry->state.degraded;
         have->native = entry->state.native;
     }
     if (restarted)
@@ -563,6 +564,7 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
         (void)rebuild(repl);
     if (beat) {
         gossip->own.version++;
+        repli_gossip_refresh_degraded(repl);
         gossip->beat_ns = now;
         repl->stats.gossip_rounds++;
     }

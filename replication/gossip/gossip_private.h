@@ -17,6 +17,7 @@ struct repli_gossip_state {
     uint32_t detail_version;
     bool shutdown; /* it said that it goes */
     uint64_t epoch, load_bytes;
+    uint32_t degraded; /* base/health/degraded.h; 0 until all members have the feature */
     struct repl_native native;
 };
 struct repli_gossip_peer {
@@ -76,8 +77,9 @@ enum repli_gossip_form {
 enum repli_gossip_flag {
     REPLI_GOSSIP_DETAIL = 0x01, /* epoch and load follow */
     REPLI_GOSSIP_SHUTDOWN = 0x02,
-    REPLI_GOSSIP_NATIVE = 0x08, /* with DETAIL: where it serves clients follows */
-    REPLI_GOSSIP_WANTED = 0x04, /* not a state: what the sender has; it wants what is newer */
+    REPLI_GOSSIP_NATIVE = 0x08,   /* with DETAIL: where it serves clients follows */
+    REPLI_GOSSIP_DEGRADED = 0x10, /* with DETAIL: the mask of degraded states follows */
+    REPLI_GOSSIP_WANTED = 0x04,   /* not a state: what the sender has; it wants what is newer */
 };
 struct repli_gossip_entry {
     struct repli_gossip_peer *peer; /* NULL: nobody we know */
@@ -125,6 +127,8 @@ static inline bool repli_gossip_newer(const struct repli_gossip_state *a,
 
 /* Our own state changed: its version goes up (gossip.c). */
 void repli_gossip_own_changed(struct repl *repl);
+/* Copies this node's current degraded states into its gossip state (info.c). */
+void repli_gossip_refresh_degraded(struct repl *repl);
 
 /* Whom a round speaks to (pick.c): how many others there are of a kind, and a random one of
  * `count`, or NULL. DEAD: did not say that it goes. */

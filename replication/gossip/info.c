@@ -1,4 +1,5 @@
 /* What gossip knows, for those who ask; and what this node tells of itself. */
+#include "base/health/degraded.h"
 #include "replication/gossip/gossip.h"
 #include "replication/gossip/gossip_private.h"
 #include "replication/replication.h"
@@ -52,6 +53,7 @@ void repli_gossip_get(const struct repl *repl, struct base_uuid host_id, struct 
     out->version = state->version;
     out->epoch = peer->self ? state->epoch : known_epoch(peer);
     out->load_bytes = state->load_bytes;
+    out->degraded = state->degraded;
     out->native = state->native;
     out->clock_known = peer->self || peer->clock.known;
     if (out->clock_known)
@@ -66,6 +68,20 @@ void repli_gossip_set_load(struct repl *repl, uint64_t bytes)
     if (!repl->gossip || repl->gossip->own.load_bytes == bytes)
         return;
     repl->gossip->own.load_bytes = bytes;
+    repli_gossip_own_changed(repl);
+}
+
+void repli_gossip_refresh_degraded(struct repl *repl)
+{
+    struct base_degraded report;
+    if (!repl_has(repl, REPL_FEATURE_DEGRADED_GOSSIP))
+        return;
+    repl_get_degraded(repl, &report);
+    /* A member that receives the message is the proof that this node is not isolated. */
+    const uint32_t states = report.states & ~(UINT32_C(1) << BASE_DEGRADED_ISOLATED);
+    if (states == repl->gossip->own.degraded)
+        return;
+    repl->gossip->own.degraded = states;
     repli_gossip_own_changed(repl);
 }
 

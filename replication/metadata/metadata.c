@@ -486,6 +486,7 @@ static void metadata_start(struct repl *repl)
     if (repli_is_guest(repl))
         return;
     repli_timer_arm_after(repl, &repl->metadata->slow, SLOW_NS);
+    repli_freshness_start(repl);
 }
 
 static void metadata_close(struct repl *repl)
@@ -512,8 +513,10 @@ static void metadata_close(struct repl *repl)
 
 static void metadata_heard_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
 {
-    if (!repli_is_guest(repl) && epoch > repl_epoch(repl))
-        repli_metadata_behind(repl, who, epoch);
+    if (repli_is_guest(repl) || epoch <= repl_epoch(repl))
+        return;
+    repli_metadata_behind(repl, who, epoch);
+    repli_freshness_update(repl);
 }
 
 const struct repli_part repli_metadata_part = {
@@ -521,5 +524,8 @@ const struct repli_part repli_metadata_part = {
     .start = metadata_start,
     .close = metadata_close,
     .handle = metadata_handle,
+    .on_epoch = repli_freshness_update,
     .heard_epoch = metadata_heard_epoch,
+    .on_alive = repli_freshness_on_alive,
+    .report_degraded = repli_freshness_report,
 };

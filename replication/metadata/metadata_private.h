@@ -6,6 +6,7 @@
  * learner.c           learned entries, applied in order; fetching what is missing, and serving it
  * checkpoint.c        the state itself, for who lacks entries that are cut off
  * apply.c             what an entry leads to (pure)
+ * freshness.c         degraded states: isolated, stale metadata
  * regroup.c           a new group of those that live
  * schema_agreement.c  a client hears of its change when the others have it too
  *
@@ -260,6 +261,20 @@ void repli_proposer_verdict(struct repl *repl, const struct repli_proposal *prop
 /* Tell all members of an entry. */
 void repli_proposer_announce(struct repl *repl, uint64_t epoch, struct base_slice entry);
 
+/* Whether the metadata are current (freshness.c). */
+
+struct repli_freshness {
+    bool has_contact;         /* a member has been up since this node started */
+    bool was_current;         /* after that, this node has had the cluster's epoch once */
+    uint64_t wanted_epoch;    /* an epoch that a live member has reached */
+    uint64_t wanted_since_ns; /* monotonic: when that became known */
+};
+void repli_freshness_start(struct repl *repl);
+/* Call when this node's epoch has advanced or a greater one has been received. */
+void repli_freshness_update(struct repl *repl);
+void repli_freshness_on_alive(struct repl *repl, struct base_uuid host_id);
+void repli_freshness_report(const struct repl *repl, struct base_degraded *report);
+
 /* The whole (metadata.c). */
 
 #define REPLI_PROPOSED_MAX 256
@@ -287,6 +302,7 @@ struct repli_metadata {
     struct repli_acceptor acceptor;
     struct repli_learner learner;
     struct repli_proposer proposer;
+    struct repli_freshness freshness;
     struct repl_change recovery; /* nobody's */
     struct repli_timer slow;     /* compares with what gossip tells */
     struct repli_propose_serve *serving;

@@ -35,7 +35,14 @@ function problems() {
         'bad',
         `Repairs wait for ${node.address}: no deletion is forgotten until it is back.`,
     ]);
+    const degraded = cluster.nodes.flatMap(node =>
+        (node.degraded ?? []).map(({ state, cause, remedy }) => [
+            'bad',
+            `${node.address} is degraded (${state}): ${cause}. ${remedy}`,
+        ]),
+    );
     return [
+        ...degraded,
         ...held,
         ...concerns.flatMap(([kind, concerned, say]) =>
             cluster.nodes.filter(concerned).map(node => [kind, say(node)]),
@@ -83,6 +90,7 @@ function figures() {
 
 function stateOf(node) {
     const state = node.state === 'Normal' ? node.status : `${node.status}, ${node.state.toLowerCase()}`;
+    if (node.degraded) return el('span', { class: 'state bad' }, `${state}, degraded`);
     return el('span', { class: isUp(node) ? 'state good' : 'state bad' }, state);
 }
 

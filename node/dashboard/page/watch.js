@@ -71,6 +71,7 @@ function takeNodes(nodes, gossip = []) {
         ...before.get(node.address),
         ...told.get(node.address),
         ...node,
+        degraded: node.degraded /* absent once the node has recovered */,
     }));
 }
 

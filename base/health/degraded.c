@@ -1,0 +1,57 @@
+/* The table of degraded states (base/health/degraded.h). */
+#include "base/health/degraded.h"
+
+#include <stdio.h>
+
+_Static_assert(BASE_DEGRADED_COUNT <= 32, "a set of states is a 32-bit mask");
+
+const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
+    [BASE_DEGRADED_STORE_STOPPED] = {"store_stopped", BASE_E_STOPPED,
+                                     "the store stopped writing after a failed write",
+                                     "Repair the disk and restart the node."},
+    [BASE_DEGRADED_DISK_FULL] = {"disk_full", BASE_E_NOSPACE,
+                                 "the disk is full: writes are refused, reads continue",
+                                 "Free some space; writing resumes without a restart."},
+    [BASE_DEGRADED_DISK_STALLED] = {"disk_stalled", BASE_E_STOPPED,
+                                    "a disk operation does not complete",
+                                    "Check the disk; the node resumes when it responds."},
+    [BASE_DEGRADED_MAINTENANCE_FAILING] = {"maintenance_failing", BASE_OK,
+                                           "a flush, a compaction or an index build fails",
+                                           "Remove the cause; the job is retried."},
+    [BASE_DEGRADED_ISOLATED] = {"isolated", BASE_E_STOPPED,
+                                "no other member has responded since the node started",
+                                "Start the other members, or check the network and the "
+                                "certificates."},
+    [BASE_DEGRADED_METADATA_STALE] = {"metadata_stale", BASE_E_STOPPED,
+                                      "the schema and the ring are behind the cluster's",
+                                      "Check the node's disk space, log and connections to the "
+                                      "other members."},
+    [BASE_DEGRADED_CONNECTIONS_REFUSED] = {"connections_refused", BASE_OK,
+                                           "a listener cannot accept connections",
+                                           "Raise the limit on open files or memory; the listener "
+                                           "resumes without a restart."},
+};
+
+void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,
+                       const char *fmt, ...)
+{
+    va_list args;
+    BASE_ASSERT(state < BASE_DEGRADED_COUNT);
+    if (base_degraded_has(report->states, state))
+        return;
+    report->states |= UINT32_C(1) << state;
+    va_start(args, fmt);
+    vsnprintf(report->causes[state], sizeof report->causes[state], fmt, args);
+    va_end(args);
+}
+
+int base_degraded_check_ready(const struct base_degraded *report, struct base_err *err)
+{
+    for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
+        const struct base_degraded_info *info = &base_degraded_states[state];
+        if (base_degraded_has(report->states, state) && info->ready_code != BASE_OK)
+            return base_err_set(err, info->ready_code, "%s: %s. %s", info->name,
+                                report->causes[state], info->remedy);
+    }
+    return BASE_OK;
+}

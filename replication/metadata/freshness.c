@@ -1,0 +1,85 @@
+/* Decides whether this node's schema and ring can be trusted to be current, and reports the
+ * degraded states `isolated` and `metadata_stale` (base/health/degraded.h).
+ *
+ * Every change leaves each member behind for a moment, so a lag counts only after LAG_GRACE_NS. A
+ * node that has not been current once since it started gets no such allowance. */
+#include "base/health/degraded.h"
+#include "replication/gossip/gossip.h"
+#include "replication/metadata/metadata_private.h"
+#include "replication/replication.h"
+
+#define LAG_GRACE_NS UINT64_C(3000000000)
+
+/* Returns true if the ring has a serving member other than this node. */
+static bool has_peers(const struct repl *repl)
+{
+    for (size_t i = 0; i < repl->ring->member_count; i++) {
+        const struct ring_member *member = &repl->ring->members[i];
+        if (member->state != RING_MEMBER_JOINING && !repli_is_self(repl, member->host_id))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the greatest epoch of this node and of the members that are up. */
+static uint64_t find_cluster_epoch(const struct repl *repl)
+{
+    uint64_t epoch = repl_epoch(repl);
+    for (size_t i = 0; i < repl->ring->member_count; i++) {
+        struct repl_peer_info info = {0};
+        repli_gossip_get(repl, repl->ring->members[i].host_id, &info);
+        if (info.alive && info.epoch > epoch)
+            epoch = info.epoch;
+    }
+    return epoch;
+}
+
+void repli_freshness_start(struct repl *repl)
+{
+    struct repli_freshness *f = &repl->metadata->freshness;
+    f->has_contact = f->was_current = !has_peers(repl);
+}
+
+void repli_freshness_update(struct repl *repl)
+{
+    if (repli_is_guest(repl))
+        return;
+    struct repli_freshness *f = &repl->metadata->freshness;
+    if (f->wanted_epoch > repl_epoch(repl))
+        return;
+    f->wanted_epoch = find_cluster_epoch(repl);
+    f->wanted_since_ns = repli_now(repl);
+    f->was_current |= f->has_contact && f->wanted_epoch == repl_epoch(repl);
+}
+
+void repli_freshness_on_alive(struct repl *repl, struct base_uuid host_id)
+{
+    (void)host_id;
+    if (repli_is_guest(repl))
+        return;
+    repl->metadata->freshness.has_contact = true;
+    repli_freshness_update(repl);
+}
+
+void repli_freshness_report(const struct repl *repl, struct base_degraded *report)
+{
+    const struct repli_metadata *m = repl->metadata;
+    const struct repli_freshness *f = &m->freshness;
+    if (repli_acceptor_has_ended(repl) || repli_self(repl) < 0)
+        return; /* the stage already shows that this node is not a member */
+    if (!f->has_contact && has_peers(repl))
+        base_degraded_add(report, BASE_DEGRADED_ISOLATED,
+                          "no other member has responded since this node started, so its schema "
+                          "and ring may be out of date");
+    if (m->stopped)
+        base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "the metadata log has stopped: %s",
+                          m->stopped_text);
+    if (f->wanted_epoch <= repl_epoch(repl) ||
+        (f->was_current && repli_now(repl) - f->wanted_since_ns < LAG_GRACE_NS))
+        return;
+    const uint64_t cluster_epoch = find_cluster_epoch(repl);
+    if (cluster_epoch > repl_epoch(repl))
+        base_degraded_add(report, BASE_DEGRADED_METADATA_STALE,
+                          "this node is at metadata epoch %llu, the cluster at %llu",
+                          (unsigned long long)repl_epoch(repl), (unsigned long long)cluster_epoch);
+}
