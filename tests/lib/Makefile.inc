@@ -1,6 +1,8 @@
 # tests/lib: the simulated fillings of the ports, and helpers. Link with tests/lib/libsim.la.
 check_LTLIBRARIES += tests/lib/libsim.la
 tests_lib_libsim_la_SOURCES = \
+	tests/lib/bank.c \
+	tests/lib/bank.h \
 	tests/lib/ck.h \
 	tests/lib/registers.c \
 	tests/lib/registers.h \
@@ -17,7 +19,9 @@ tests_lib_libsim_la_SOURCES = \
 	tests/lib/sim_random.c \
 	tests/lib/sim_random.h \
 	tests/lib/trace.c \
-	tests/lib/trace.h
+	tests/lib/trace.h \
+	tests/lib/view_lib.c \
+	tests/lib/view_lib.h
 tests_lib_libsim_la_LIBADD = libbase.la
 # A program that fails its k-th allocation adds tests/lib/liballoc_fault.la and these flags.
 check_LTLIBRARIES += tests/lib/liballoc_fault.la

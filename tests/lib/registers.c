@@ -48,6 +48,19 @@ void registers_read(struct registers *r, unsigned which, uint64_t begin, const c
 
 /* Judging. */
 
+/* A write expects a value that was made earlier, so values increase along the chain. */
+const char *registers_find_latest(const struct registers *r, unsigned which)
+{
+    const char *latest = "";
+    for (size_t i = 0; i < r->count; i++) {
+        const struct register_event *e = &r->events[i];
+        const char *value = *e->to ? e->to : e->from;
+        if (e->which == which && e->end != UINT64_MAX && strcmp(value, latest) > 0)
+            latest = value;
+    }
+    return latest;
+}
+
 static const struct register_event *writer_of(const struct registers *r, unsigned which,
                                               const char *value)
 {

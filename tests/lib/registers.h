@@ -37,6 +37,8 @@ void registers_next_value(struct registers *r, char out[REGISTER_VALUE_SIZE]);
 void registers_wrote(struct registers *r, unsigned which, uint64_t begin, const char *from,
                      const char *to, bool known);
 void registers_read(struct registers *r, unsigned which, uint64_t begin, const char *value);
+/* Returns the newest value that a completed request read or wrote, or "". */
+const char *registers_find_latest(const struct registers *r, unsigned which);
 /* `last`: what it holds when nobody writes any more. False: `complaint` says what is wrong. */
 bool registers_check(struct registers *r, unsigned which, const char *last, char complaint[256]);
 

@@ -84,15 +84,20 @@ tests_sim_libcluster_la_SOURCES = \
 	tests/sim/cluster_net.c \
 	tests/sim/cluster_ports.c \
 	tests/sim/cluster_read.c \
-	tests/sim/cluster_registers.c \
-	tests/sim/cluster_registers.h \
 	tests/sim/cluster_regroup.c \
 	tests/sim/cluster_regroup.h \
 	tests/sim/cluster_replicas.c \
 	tests/sim/cluster_world.c \
-	tests/sim/cluster_world.h
+	tests/sim/cluster_world.h \
+	tests/sim/workload/counters.c \
+	tests/sim/workload/registers.c \
+	tests/sim/workload/schema.c \
+	tests/sim/workload/transactions.c \
+	tests/sim/workload/views.c \
+	tests/sim/workload/workload.c \
+	tests/sim/workload/workload.h
 CLUSTER_LIBS = tests/sim/libcluster.la tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la \
-	libcatalog.la libbase.la
+	libcql.la libcatalog.la libbase.la
 
 # Gossip among many: a small run here, a thousand nodes by hand (docs/performance.md).
 check_PROGRAMS += tests/sim/gossip_scale

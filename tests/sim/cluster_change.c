@@ -16,8 +16,7 @@
 #include "base/type/type.h"
 #include "replication/replication.h"
 #include "ring/members.h"
-
-#define REGISTERS "registers"
+#include "tests/sim/workload/workload.h"
 
 static struct rng *rng_of(struct cl_client *c)
 {
@@ -63,6 +62,14 @@ void cl_read_replication(const struct cl_load *load, const struct base_keyspace 
         out->rf[dc] = number_of(&keyspace->replication, name);
         out->owners[dc] = out->rf[dc] < members ? out->rf[dc] : members;
     }
+}
+
+void cl_init_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
+                         struct cm_replication *out)
+{
+    cl_read_replication(load, keyspace, out);
+    /* A former replica that has not learned of the change may answer a read at ONE by itself. */
+    out->altered = load->options.alters || load->options.leaves_out || load->w->options.late;
 }
 
 /* How many of the members count for this keyspace's range. */
@@ -138,20 +145,15 @@ static void table_made(struct cl_load *load, const struct base_schema *schema,
     const struct base_table *table = base_schema_table(schema, change->keyspace, change->name);
     const struct base_keyspace *keyspace = base_schema_keyspace(schema, change->keyspace);
     BASE_ASSERT(table && keyspace);
-    bool registers = base_slice_equal(table->name, BASE_SLICE_LIT(REGISTERS));
-    struct cm_table *t = registers ? &load->registers : cm_table_add(&load->model, table->id);
-    t->id = table->id;
+    struct cm_table *t = cm_table_add(&load->model, table->id);
     snprintf(t->keyspace, sizeof t->keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
     snprintf(t->name, sizeof t->name, "%.*s", BASE_SLICE_ARG(table->name));
     t->partition_count = load->options.partitions;
     t->row_count = load->options.rows;
     t->descending = table->columns[1].descending;
-    t->odd_data = load->options.odd_data && !registers;
+    t->odd_data = load->options.odd_data;
     t->odd_key_len = load->options.odd_key_len;
-    cl_read_replication(load, keyspace, &t->replication);
-    /* who does not know yet that he owns it no more may answer a read at ONE by himself */
-    t->replication.altered =
-        load->options.alters || load->options.leaves_out || load->w->options.late;
+    cl_init_replication(load, keyspace, &t->replication);
 }
 
 static void replication_altered(struct cl_load *load, const struct base_change *change)
@@ -195,7 +197,7 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
     log->ring = ring;
     if (!ring_state_check(ring))
         cluster_fail(load->w, "after entry %" PRIu64 " the ring is none", epoch);
-    if (change.kind == BASE_CHANGE_TABLE_CREATE)
+    if (!wl_record_change(load->workloads, &change) && change.kind == BASE_CHANGE_TABLE_CREATE)
         table_made(load, log->schema, &change);
     if (change.kind == BASE_CHANGE_KEYSPACE_ALTER)
         replication_altered(load, &change);
@@ -490,9 +492,8 @@ void cl_schema_before_start(struct cl_load *load)
         cluster_world_change(load->w, &(struct base_change){.kind = BASE_CHANGE_KEYSPACE_CREATE,
                                                             .keyspace = ks->name,
                                                             .keyspace_new = ks});
-        bool registers = load->options.registers && i == 0;
-        for (unsigned k = registers ? 0 : 1; k <= load->options.tables; k++) {
-            const char *const names[] = {REGISTERS, "t0", "t1", "t2"};
+        for (unsigned k = 0; k < load->options.tables; k++) {
+            const char *const names[] = {"t0", "t1", "t2"};
             const struct base_table *table = make(load, &arena, name, names[k]);
             cluster_world_change(load->w, &(struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
                                                                 .keyspace = table->keyspace,
@@ -625,9 +626,14 @@ void cl_start_change(struct cl_client *c)
         cl_request_ends(c, &(struct repl_outcome){.rc = BASE_OK});
         return;
     }
+    cl_propose_change(c);
+}
+
+void cl_propose_change(struct cl_client *c)
+{
     c->body.expected_epoch = c->schema->epoch;
     CL_OK(base_change_encode(&c->body, &c->bytes));
     c->change = (struct repl_change){.change = &c->body, .done = change_done};
-    cl_request_begins(c, CL_CHANGE, load->w->options.config.metadata_timeout_ns);
+    cl_request_begins(c, CL_CHANGE, c->load->w->options.config.metadata_timeout_ns);
     repl_change_start(c->node->repl, &c->change);
 }

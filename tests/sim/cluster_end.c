@@ -7,12 +7,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "base/row/read.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/sim/workload/workload.h"
 
 #define SERVICE_MAX_NS (120 * CLUSTER_S)
 #define SETTLE_MAX_NS (600 * CLUSTER_S)
@@ -176,10 +178,11 @@ static void put_row(struct base_buf *out, struct base_slice encoded)
                               row.deletion.local_s));
     struct base_cells it = base_cells_begin(&row);
     while (base_cells_next(&it, &cell) > 0)
-        CL_OK(base_buf_printf(out, " %u: flags %x %" PRId64 " ttl %d %" PRId64 " %zu %016" PRIx64,
-                              cell.column, (unsigned)(cell.flags & ~BASE_CELL_OWN_TS), cell.ts,
-                              cell.ttl, cell.local_s, cell.value.len,
-                              cell.value.len >= 8 ? base_get_be64(cell.value.data) : 0));
+        CL_OK(base_buf_printf(
+            out, " %u: flags %x %" PRId64 " ttl %d %" PRId64 " %zu %016" PRIx64 " %08x",
+            cell.column, (unsigned)(cell.flags & ~BASE_CELL_OWN_TS), cell.ts, cell.ttl,
+            cell.local_s, cell.value.len, cell.value.len >= 8 ? base_get_be64(cell.value.data) : 0,
+            (unsigned)base_checksum(cell.value.data, cell.value.len)));
     CL_OK(base_buf_printf(out, "\n"));
 }
 
@@ -304,8 +307,7 @@ static void clean(struct cluster_world *w)
     }
 }
 
-static void compare_table(struct cluster_world *w, const struct cl_load *load,
-                          const struct cm_table *t)
+void ce_compare_table(struct cluster_world *w, const struct cl_load *load, const struct cm_table *t)
 {
     const struct base_keyspace *ks =
         base_schema_keyspace(load->log.schema, base_slice_str(t->keyspace));
@@ -322,8 +324,15 @@ static void compare_table(struct cluster_world *w, const struct cl_load *load,
 static void compare_replicas(struct cluster_world *w, struct cl_load *load)
 {
     for (const struct cm_table *t = load->model.tables; t; t = t->next)
-        compare_table(w, load, t);
-    compare_table(w, load, &load->registers);
+        ce_compare_table(w, load, t);
+}
+
+void ce_repair_and_settle(struct cluster_world *w, struct cl_load *load)
+{
+    settle(w, load);
+    repair_all(w);
+    settle(w, load);
+    clean(w);
 }
 
 /* The end. */
@@ -369,10 +378,8 @@ void ce_converge(struct cluster_world *w, struct cl_load *load, bool disks_faile
     settle(w, load);
     /* as the operator is told to do after a new group was formed */
     if (!w->options.config.hinted_handoff_enabled || load->model.group_tick) {
-        repair_all(w);
-        settle(w, load);
+        ce_repair_and_settle(w, load);
         load->model.compared = true;
-        clean(w);
         compare_replicas(w, load); /* before reads mend something */
     }
     if (!disks_failed)
@@ -381,6 +388,7 @@ void ce_converge(struct cluster_world *w, struct cl_load *load, bool disks_faile
     settle(w, load);
     clean(w);
     compare_replicas(w, load);
+    wl_check(load->workloads);
     cl_check_log(load);
     check_inbounds(w);
     check_quiet(w);

@@ -15,6 +15,7 @@
 #include "base/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/sim/workload/workload.h"
 
 #define WATCH_SLACK_NS (1500 * CLUSTER_MS)
 
@@ -85,6 +86,11 @@ void cl_options_print(const struct cl_options *o, FILE *out)
 void cl_put_pkey(const struct cm_table *t, unsigned partition, struct base_buf *out)
 {
     static uint8_t key[BASE_KEY_LEN_MAX]; /* zeros, which take twice their room */
+    if (t->int_keys) {
+        base_put_be32(key, partition);
+        CL_OK(base_pkey_put(base_slice(key, 4), out));
+        return;
+    }
     /* the same in all tables of a keyspace: who keeps a table for each query has it so */
     base_put_be64(key, 1000003u * (uint64_t)(partition + 1) + (uint8_t)t->keyspace[2]);
     size_t len = t->odd_data && partition % 3 == 1 ? t->odd_key_len : 8;
@@ -134,11 +140,6 @@ static struct cluster_node *draw_node(struct cluster_world *w, bool guests)
     return NULL;
 }
 
-struct cluster_node *cl_draw_node(struct cluster_world *w)
-{
-    return draw_node(w, false);
-}
-
 bool cl_pick_node(struct cl_client *c)
 {
     /* a guest's view of who lives is old when it was idle */
@@ -156,7 +157,6 @@ bool cl_pick_table(struct cl_client *c)
         c->of = cm_table_find(&c->load->model, c->table->id);
         if (c->of)
             return true;
-        BASE_ASSERT(base_uuid_equal(c->table->id, c->load->registers.id));
     }
     return false;
 }
@@ -235,7 +235,7 @@ void cl_request_ends(struct cl_client *c, const struct repl_outcome *outcome)
     c->request = CL_NONE;
     c->between_pages = false;
     cluster_cancel(w, &c->watchdog);
-    cluster_post(w, &c->event, NULL, cluster_draw_ns(w, load->options.think_max_ns), client_next);
+    cluster_post(w, &c->event, NULL, cluster_draw_ns(w, c->think_max_ns), client_next);
 }
 
 static void forget_request(struct cl_client *c)
@@ -556,6 +556,13 @@ static void put_if_absent(struct cl_client *c, int64_t ts)
         base_buf_fini(all[i]);
 }
 
+unsigned cl_write_timeouts(const struct cl_client *c)
+{
+    /* ANY, and a guest, wait for hints to be kept when replicas have not answered; a guest asks up
+     * to three members for that. */
+    return 1u + (c->node->guest ? 3 : c->write.what.consistency == BASE_CL_ANY);
+}
+
 static void start_write(struct cl_client *c, const char *what)
 {
     struct cl_load *load = c->load;
@@ -584,9 +591,7 @@ static void start_write(struct cl_client *c, const char *what)
         cm_strength_of(&c->of->replication, c->write.what.consistency, cl_node_dc(c->node));
     c->write.what.mutations = base_buf_view(&c->bytes);
     const struct repl_config *config = &load->w->options.config;
-    /* A batch writes its log first; ANY, and a guest, wait for hints to be kept when replicas have
-     * not answered; a guest asks up to three members for that. */
-    unsigned times = 1u + logged + (c->node->guest ? 3 : c->write.what.consistency == BASE_CL_ANY);
+    unsigned times = cl_write_timeouts(c) + logged; /* A batch writes its log first. */
     cl_request_begins(
         c, CL_WRITE, if_absent ? config->conditional_timeout_ns : config->write_timeout_ns * times);
     if (c->op->logged && load->on_batch)
@@ -615,6 +620,11 @@ static void client_next(struct cluster_world *w, struct cluster_event *event)
         return;
     }
     c->schema = base_schema_acquire(repl_schema(c->node->repl));
+    if (c->workload_client) {
+        if (!wl_start_request(c->workload_client))
+            cluster_post(w, event, NULL, 100 * CLUSTER_MS, client_next);
+        return;
+    }
     unsigned dice = (unsigned)rng_below(&w->rng, 100), upto = o->changes;
     if (dice < upto && !c->node->guest) {
         cl_start_change(c);
@@ -648,6 +658,7 @@ void cl_init(struct cl_load *load, struct cluster_world *w, const struct cl_opti
         struct cl_client *c = &load->clients[i];
         c->load = load;
         c->index = i;
+        c->think_max_ns = options->think_max_ns;
         base_arena_init(&c->arena);
         base_buf_init(&c->bytes, 1u << 24);
         base_buf_init(&c->condition, 1u << 16);

@@ -32,6 +32,8 @@ struct cm_view;
 struct ring_range;
 struct ring_state;
 struct rng;
+struct wl_client;
+struct wl_mix;
 
 #define CL_KEYSPACES_MAX 2
 #define CL_NAMES 3 /* of tables in a keyspace; made and dropped again */
@@ -59,7 +61,6 @@ struct cl_options {
      * column in every row: nothing of it may show. */
     bool odd_data;
     size_t odd_key_len;
-    bool registers; /* the first keyspace has a table for them */
 };
 
 enum cl_request { CL_NONE, CL_WRITE, CL_READ, CL_CHANGE };
@@ -78,6 +79,8 @@ struct cl_load;
 struct cl_client {
     struct cl_load *load;
     size_t index;
+    struct wl_client *workload_client; /* NULL for a client of the plain model */
+    uint64_t think_max_ns;
     struct cluster_event event, watchdog;
     unsigned watched; /* times the watchdog has barked */
     uint64_t began_ns, timeout_ns;
@@ -146,7 +149,7 @@ struct cl_load {
     struct cluster_world *w;
     struct cl_options options;
     struct cm_model model;
-    struct cm_table registers; /* no part of the model: tests/sim/cluster_registers.h */
+    struct wl_mix *workloads; /* tests/sim/workload/workload.h; not part of the model */
     struct cl_log log;
     /* when a majority is lost, and those that live go on without it: what the lost go on with */
     struct cl_log given_up;
@@ -206,8 +209,6 @@ void cl_check_log(struct cl_load *load);
 void cl_request_begins(struct cl_client *c, enum cl_request request, uint64_t timeout_ns);
 void cl_request_ends(struct cl_client *c, const struct repl_outcome *outcome);
 bool cl_pick_node(struct cl_client *c);
-/* One that serves; NULL: nobody does. */
-struct cluster_node *cl_draw_node(struct cluster_world *w);
 bool cl_pick_table(struct cl_client *c); /* of the node's snapshot */
 void cl_put_pkey(const struct cm_table *t, unsigned partition, struct base_buf *out);
 /* The clustering column of row `row`, in `out` if it is not empty. */
@@ -223,7 +224,14 @@ void cl_start_read(struct cl_client *c);
  * in c->views. */
 void cl_look(struct cl_client *c, struct cluster_node *node, unsigned partition);
 int64_t cl_token_of(const struct cm_table *t, unsigned partition);
+/* Returns how many write timeouts c->write may take. */
+unsigned cl_write_timeouts(const struct cl_client *c);
 void cl_start_change(struct cl_client *c);
+/* Proposes c->body, which was made against c->schema. */
+void cl_propose_change(struct cl_client *c);
+/* Like cl_read_replication, and also records whether replicas can change in this run. */
+void cl_init_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
+                         struct cm_replication *out);
 void cl_read_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
                          struct cm_replication *out);
 void cl_on_append(struct cluster_node *node, uint64_t epoch, struct base_slice entry);

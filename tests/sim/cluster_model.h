@@ -104,6 +104,7 @@ struct cm_table {
     struct cm_replication replication;
     unsigned partition_count, row_count;
     bool descending;
+    bool int_keys; /* the partition key is the number of the partition, as an int */
     bool odd_data; /* struct cl_options */
     size_t odd_key_len;
     struct cm_partition partitions[CM_PARTITIONS_MAX];

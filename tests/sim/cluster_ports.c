@@ -175,6 +175,11 @@ static bool write_is_lost(struct cluster_node *node, const struct repl_store_op 
     switch (node->world->options.canary) {
     case CLUSTER_CANARY_EARLY_ACK:
         return !hint && !batch && rng_one_in(&node->world->rng, 4);
+    case CLUSTER_CANARY_VIEW_UPDATE: {
+        const struct base_table *table =
+            base_schema_table_by_id(repl_schema(node->repl), m.table_id);
+        return table && table->view;
+    }
     case CLUSTER_CANARY_HINTS_DROPPED:
         return hint;
     case CLUSTER_CANARY_BATCHLOG:

@@ -17,8 +17,8 @@
 #include "tests/sim/cluster_away.h"
 #include "tests/sim/cluster_end.h"
 #include "tests/sim/cluster_members.h"
-#include "tests/sim/cluster_registers.h"
 #include "tests/sim/cluster_regroup.h"
+#include "tests/sim/workload/workload.h"
 
 #include "base/type/key.h"
 #include "lsm/lsm.h"
@@ -108,6 +108,7 @@ struct run {
     bool formed;
     bool prompt; /* who ends is missed at once: draw_duties */
     struct cmb_options members;
+    struct wl_options workloads;
     enum scene scene;
     uint64_t away_ns; /* a data centre, and nobody writes */
 };
@@ -350,7 +351,8 @@ static void draw_left_out(struct run *r, struct rng *rng)
 static void draw_registers(struct run *r, struct rng *rng)
 {
     struct cluster_options *o = &r->world;
-    r->load.registers = true;
+    r->workloads.enabled[WL_REGISTERS] = true;
+    r->workloads.clients = 1 + (unsigned)rng_below(rng, WL_CLIENTS_MAX);
     o->dcs = 1;
     o->nodes = 3 + (unsigned)rng_below(rng, 3);
     o->late = rng_chance(rng, 70) ? 1 + (unsigned)rng_below(rng, 3) : 0;
@@ -393,6 +395,42 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         if (r->load.rf[i] > there)
             r->load.rf[i] = there;
     }
+}
+
+/* Returns the workload whose checker must catch the canary, or WL_KINDS. */
+static enum wl_kind get_canary_workload(enum cluster_canary canary)
+{
+    return canary == CLUSTER_CANARY_LOCAL_SERIAL    ? WL_REGISTERS
+           : canary == CLUSTER_CANARY_COUNTED_TWICE ? WL_COUNTERS
+           : canary == CLUSTER_CANARY_VIEW_UPDATE   ? WL_VIEWS
+           : canary == CLUSTER_CANARY_HALF_COMMIT   ? WL_TRANSACTIONS
+                                                    : WL_KINDS;
+}
+
+/* Two ordinary runs in three have workloads. Half of these have all of them, together with indexes
+ * and schema changes. The options come from a separate generator. */
+static void draw_workloads(struct run *r, const struct settings *s, uint64_t seed)
+{
+    struct rng rng = rng_seeded(seed ^ 0x776f726b6c6f6164);
+    struct wl_options *o = &r->workloads;
+    const enum wl_kind canary_workload = get_canary_workload(s->canary);
+    const bool wanted =
+        s->canary ? canary_workload != WL_KINDS : !is_regression(seed) && !rng_one_in(&rng, 3);
+    if (!wanted || r->scene != SCENE_NONE)
+        return;
+    const bool all = !s->canary && rng_one_in(&rng, 2);
+    const enum wl_kind first =
+        s->canary ? canary_workload : (enum wl_kind)rng_below(&rng, WL_KINDS);
+    for (enum wl_kind kind = 0; kind < WL_KINDS; kind++)
+        o->enabled[kind] = all || kind == first || (!s->canary && rng_one_in(&rng, 4));
+    o->clients = 2 + (unsigned)rng_below(&rng, WL_CLIENTS_MAX - 1);
+    if (r->prompt) /* Its deadlines for hints assume that the schema does not change. */
+        return;
+    o->ddl_percent = all || rng_one_in(&rng, 2) ? 1 + (unsigned)rng_below(&rng, 5) : 0;
+    if (all && !r->load.indexes)
+        r->load.indexes = 20 + (unsigned)rng_below(&rng, 60);
+    if (all && r->load.changes < 3)
+        r->load.changes = 3;
 }
 
 /* One partition's key is as long as can be, and is in each of its messages: fewer of them, so that
@@ -451,6 +489,8 @@ static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
         r->load.logged = 0;
     if (seed % 64 == 19 && r->scene != SCENE_AWAY && r->scene != SCENE_LEFT_OUT)
         draw_long_key(r);
+    draw_workloads(r, s, seed);
+    r->load.clients += r->workloads.clients;
 }
 
 static void print_run(const struct run *r)
@@ -489,16 +529,13 @@ static void print_run(const struct run *r)
     if (r->load.alters)
         printf("  keyspaces get other replication factors\n");
     cl_options_print(&r->load, stdout);
+    wl_print_options(&r->workloads, stdout);
     cf_options_print(&r->faults, stdout);
 }
 
-static void print_end(const struct cluster_world *w, const struct cl_load *load,
-                      const struct cr_load *registers)
+static void print_end(const struct cluster_world *w, const struct cl_load *load)
 {
-    if (registers->count)
-        printf("  registers: %" PRIu64 " written, %" PRIu64 " conditions false, %" PRIu64
-               " unknown\n",
-               registers->applied, registers->refused, registers->unknown);
+    wl_print_outcomes(load->workloads, stdout);
     if (w->options.late)
         printf("  %zu members at the end, epoch of the last move %" PRIu64 "\n",
                load->log.ring->member_count, load->log.ring->fence);
@@ -605,7 +642,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     struct cl_load load;
     struct cf_faults faults;
     struct cmb_members members;
-    struct cr_load *registers = cluster_must(calloc(1, sizeof *registers));
+    struct wl_mix *workloads = cluster_must(calloc(1, sizeof *workloads));
     draw_run(&r, s, seed);
     if (!s->quiet)
         print_run(&r);
@@ -613,12 +650,14 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cluster_world_init(w, &r.world, s->trace);
     w->on_fail = on_fail;
     cl_init(&load, w, &r.load);
+    wl_init(workloads, &load, &r.workloads);
     load.calm = is_calm(&r);
     load.duty_ns = duty_ns(&r);
     load.model.syncs_fail = r.faults.allowed[CF_disk_error];
     if (r.formed) {
         cluster_world_form(w);
         cl_schema_before_start(&load);
+        wl_create_tables(workloads);
     }
     w->quiet_net = true;
     start_all(w);
@@ -627,7 +666,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cl_begin(&load);
     cf_begin(&faults, w, &load, &r.faults);
     cmb_begin(&members, w, &load, &r.members);
-    cr_begin(registers, w, &load, r.load.registers ? 1 + rng_below(&w->rng, CR_CLIENTS_MAX) : 0);
+    wl_set_up(workloads);
     if (r.scene == SCENE_RECOVER)
         recover(w, &r, s, &load, &faults);
     else if (r.scene == SCENE_AWAY || r.scene == SCENE_LEFT_OUT)
@@ -636,19 +675,17 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         safety_phase(w, &r, s);
     cl_stop(&load);
     cmb_stop(&members);
-    cr_stop(registers);
     cf_heal(&faults);
-    cr_check(registers);
     ce_converge(w, &load, cf_harms_disks(&r.faults));
     if (!cluster_run_until(w, versions_are_known, NULL, 60 * CLUSTER_S))
         cluster_fail(w, "a member's version is not what its program speaks");
     if (!s->quiet)
-        print_end(w, &load, registers);
+        print_end(w, &load);
     uint64_t hash = w->trace.hash;
     cmb_fini(&members);
     cf_fini(&faults);
-    cr_fini(registers);
-    free(registers);
+    wl_fini(workloads);
+    free(workloads);
     cl_fini(&load);
     cluster_world_fini(w);
     free(w);

@@ -23,9 +23,10 @@
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",     "early_ack", "no_promise", "no_repair",     "hints_dropped",  "tombstone",
-    "batchlog", "index",     "silence",    "one_partition", "repaired_early", "not_accepted",
-    "purge",    "void",      "old_epoch",  "pending",       "read_early",
+    "none",      "early_ack", "no_promise",   "no_repair",     "hints_dropped",  "tombstone",
+    "batchlog",  "index",     "silence",      "one_partition", "repaired_early", "not_accepted",
+    "purge",     "void",      "local_serial", "counted_twice", "view_update",    "half_commit",
+    "old_epoch", "pending",   "read_early",
 };
 
 void *cluster_must(void *p)

@@ -86,6 +86,10 @@ enum cluster_canary {
     CLUSTER_CANARY_NOT_ACCEPTED,   /* an acceptor forgets at a restart what it has accepted */
     CLUSTER_CANARY_PURGE,          /* deletions are forgotten although somebody has not seen them */
     CLUSTER_CANARY_VOID,           /* who was left out keeps the rows that it had */
+    CLUSTER_CANARY_LOCAL_SERIAL,   /* two data centres change one register at LOCAL_SERIAL */
+    CLUSTER_CANARY_COUNTED_TWICE,  /* a counter increment is sent twice */
+    CLUSTER_CANARY_VIEW_UPDATE,    /* replicas of a view acknowledge updates without storing them */
+    CLUSTER_CANARY_HALF_COMMIT,    /* a transaction writes only one of its two tables */
     /* of ranges on their way: these three last */
     CLUSTER_CANARY_OLD_EPOCH,  /* what was planned for the owners before is let in */
     CLUSTER_CANARY_PENDING,    /* who is still copying acknowledges writes and does not do them */

@@ -165,8 +165,7 @@ tests_unit_replication_paxos_paxos_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/write/views_test
 TESTS += tests/unit/replication/write/views_test
-tests_unit_replication_write_views_test_SOURCES = tests/unit/replication/write/views_test.c tests/unit/base/view/view_lib.c \
-	tests/unit/base/view/view_lib.h
+tests_unit_replication_write_views_test_SOURCES = tests/unit/replication/write/views_test.c
 tests_unit_replication_write_views_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_write_views_test_LDADD = libcql.la $(CLUSTER_LIBS) $(CHECK_LIBS)
 

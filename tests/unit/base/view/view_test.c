@@ -17,7 +17,7 @@
 #include "lsm/lsm.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
-#include "tests/unit/base/view/view_lib.h"
+#include "tests/lib/view_lib.h"
 #include "tests/unit/cql/parse/script.h"
 
 enum { REPLICAS = 3, WRITES_MAX = 24, UPDATES_MAX = 4096 };

@@ -7,8 +7,8 @@
 #include "base/consistency.h"
 #include "base/row/mutation.h"
 #include "tests/lib/scale.h"
+#include "tests/lib/view_lib.h"
 #include "tests/sim/cluster_world.h"
-#include "tests/unit/base/view/view_lib.h"
 #include "tests/unit/cql/parse/script.h"
 
 enum { NODES = 4, WRITES = 60 };
@@ -17,16 +17,8 @@ static struct cluster_world w;
 static uint64_t seed;
 static unsigned copies; /* of each row */
 
-static const char *const views[] = {
-    "CREATE MATERIALIZED VIEW lab.by_a AS SELECT * FROM lab.t WHERE a IS NOT NULL AND k IS NOT "
-    "NULL AND c "
-    "IS NOT NULL PRIMARY KEY (a, k, c)",
-    "CREATE MATERIALIZED VIEW lab.by_b AS SELECT k, c, b, d FROM lab.t WHERE k IS NOT NULL AND c "
-    "IS NOT "
-    "NULL AND b IS NOT NULL PRIMARY KEY (k, b, c) WITH CLUSTERING ORDER BY (b DESC, c ASC)",
-    "CREATE MATERIALIZED VIEW lab.by_c AS SELECT k, c, b FROM lab.t WHERE k IS NOT NULL AND c IS "
-    "NOT NULL "
-    "PRIMARY KEY (c, k)"};
+static const char *const views[] = {VL_CREATE_VIEW_BY_A("t"), VL_CREATE_VIEW_BY_B("t"),
+                                    VL_CREATE_VIEW_BY_C("t")};
 
 static void define(const char *text)
 {
@@ -69,7 +61,7 @@ static void begin(size_t view_count, bool faults)
                              "'replication_factor': 4}"
                            : "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
                              "'replication_factor': 3}");
-    define("CREATE TABLE lab.t (k int, c int, a int, b int, d int, PRIMARY KEY (k, c))");
+    define(VL_CREATE_TABLE("t"));
     for (size_t i = 0; i < view_count; i++)
         define(views[i]);
     vl.rng = rng_seeded(seed * 7919);

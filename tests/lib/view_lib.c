@@ -1,6 +1,6 @@
 /* What the tests of materialized views have in common: writes drawn from a seed, and a view's rows
  * as text, from the view and from its table. */
-#include "tests/unit/base/view/view_lib.h"
+#include "tests/lib/view_lib.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +8,9 @@
 
 #include "base/row/mutation.h"
 #include "base/type/key.h"
-#include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
+
+#define MUST(call) BASE_ASSERT((call) == BASE_OK)
 
 struct view_lib vl;
 static struct base_err err;
@@ -25,17 +26,16 @@ static struct base_slice int_value(int v, uint8_t out[4])
 void vl_put_pkey(int k, struct base_buf *out)
 {
     uint8_t value[4];
-    ck_assert_int_eq(base_pkey_put(int_value(k, value), out), BASE_OK);
+    MUST(base_pkey_put(int_value(k, value), out));
 }
 
 static void put_ckey(int c, enum base_key_byte position, struct base_buf *out)
 {
     uint8_t value[4];
     bool exact = true;
-    ck_ok(base_ckey_put(base_type_scalar(BASE_TYPE_INT), false, int_value(c, value), out, &exact,
-                        &err),
-          err);
-    ck_assert_int_eq(base_ckey_end(position, out), BASE_OK);
+    MUST(base_ckey_put(base_type_scalar(BASE_TYPE_INT), false, int_value(c, value), out, &exact,
+                       &err));
+    MUST(base_ckey_end(position, out));
 }
 
 static void put_cell(struct base_row_builder *row, uint32_t column, int64_t ts, int32_t ttl)
@@ -51,24 +51,25 @@ static void put_cell(struct base_row_builder *row, uint32_t column, int64_t ts, 
         cell.ttl = ttl;
         cell.local_s = ttl ? vl.now_s + ttl : 0;
     }
-    ck_assert_int_eq(base_row_put_cell(row, &cell), BASE_OK);
+    MUST(base_row_put_cell(row, &cell));
 }
 
 static void put_row(struct base_buf *out, int64_t ts)
 {
     struct base_row_builder row;
     bool expires = vl.ties ? !rng_one_in(&vl.rng, 4) : rng_one_in(&vl.rng, 4);
+    expires &= !vl.no_ttl;
     int32_t ttl = expires ? (int32_t)rng_between(&vl.rng, 1, 40) : 0;
     if (vl.ties && expires) /* Some cells expire between two writes, and some outlive the test. */
         ttl = rng_one_in(&vl.rng, 2) ? 1 + ttl % 3 : ttl * 10;
     unsigned kind = (unsigned)rng_below(&vl.rng, 8);
-    ck_assert_int_eq(base_row_begin(&row, out, ts), BASE_OK);
+    MUST(base_row_begin(&row, out, ts));
     if (kind == 0) {
         struct base_deletion deletion = {ts, vl.now_s};
-        ck_assert_int_eq(base_row_put_deletion(&row, deletion), BASE_OK);
+        MUST(base_row_put_deletion(&row, deletion));
     } else {
         if (kind < 4)
-            ck_assert_int_eq(base_row_put_liveness(&row, ttl, vl.now_s + ttl), BASE_OK);
+            MUST(base_row_put_liveness(&row, ttl, vl.now_s + ttl));
         for (size_t i = 2; i < vl.table->column_count; i++) /* a, b, d: behind the key, by id */
             if (rng_one_in(&vl.rng, 2))
                 put_cell(&row, vl.table->columns[i].id, ts, ttl);
@@ -81,7 +82,7 @@ void vl_draw_write(struct base_buf *out)
 {
     struct base_buf pkey, lo, hi, row;
     struct base_range_deletion range;
-    int64_t ts = rng_between(&vl.rng, 1, vl.ts_max);
+    int64_t ts = vl.ts_base + rng_between(&vl.rng, 1, vl.ts_max);
     base_buf_init(&pkey, 64), base_buf_init(&lo, 64), base_buf_init(&hi, 64);
     base_buf_init(&row, 4096);
     vl_put_pkey((int)rng_below(&vl.rng, vl.partitions), &pkey);
@@ -105,7 +106,7 @@ void vl_draw_write(struct base_buf *out)
                                              base_buf_view(&lo), base_buf_view(&row))
                      : BASE_OK;
     }
-    ck_assert_int_eq(rc, BASE_OK);
+    MUST(rc);
     base_buf_fini(&pkey), base_buf_fini(&lo), base_buf_fini(&hi), base_buf_fini(&row);
 }
 
@@ -119,7 +120,7 @@ static int compare_lines(const void *a, const void *b)
 static bool find_cell(const struct base_live_row *row, uint32_t column, struct base_cell *out)
 {
     struct base_row head;
-    ck_assert(base_row_decode(row->row, &head));
+    BASE_ASSERT(base_row_decode(row->row, &head));
     struct base_cells it = base_cells_begin(&head);
     while (base_cells_next(&it, out) > 0)
         if (out->column == column)
@@ -135,17 +136,16 @@ static int key_of(const struct base_table *of, const struct base_live_row *row, 
     struct base_reader in = base_reader(row->ckey);
     int found;
     if (column < of->partition_key_count) {
-        ck_ok(base_pkey_decode(row->pkey, &pk, &err), err);
-        ck_ok(base_pk_split(base_buf_view(&pk), values, of->partition_key_count, &err), err);
+        MUST(base_pkey_decode(row->pkey, &pk, &err));
+        MUST(base_pk_split(base_buf_view(&pk), values, of->partition_key_count, &err));
         found = (int)base_get_be32(values[column].data);
     } else {
         for (size_t i = of->partition_key_count; i <= column; i++) {
             uint8_t position;
             bool empty;
             base_buf_reset(&value);
-            ck_ok(base_ckey_get(of->columns[i].type, of->columns[i].descending, &in, &value, &empty,
-                                &position, &err),
-                  err);
+            MUST(base_ckey_get(of->columns[i].type, of->columns[i].descending, &in, &value, &empty,
+                               &position, &err));
         }
         found = (int)base_get_be32(value.data);
     }
@@ -189,10 +189,10 @@ void vl_read_lines(struct base_source *live, const struct base_read *cmd,
     out->count = 0;
     base_rows_open(&rows, cmd, of, live);
     for (;;) {
-        ck_ok(base_rows_next(&rows, &row, &err), err);
+        MUST(base_rows_next(&rows, &row, &err));
         if (!row.pkey.len)
             break;
-        ck_assert_uint_lt(out->count, VL_LINES_MAX);
+        BASE_ASSERT(out->count < VL_LINES_MAX);
         if (row.ckey.len && show(view, of, &row, out->text[out->count]))
             out->count++;
     }

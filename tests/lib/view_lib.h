@@ -1,0 +1,54 @@
+/* Writes drawn from a seed to a table "k int, c int, a int, b int, d int, PRIMARY KEY (k, c)", and
+ * a view's rows as text, from the view and from its table. */
+#ifndef TESTS_LIB_VIEW_LIB_H
+#define TESTS_LIB_VIEW_LIB_H
+
+#include "base/row/read.h"
+#include "base/schema/schema.h"
+#include "tests/lib/rng.h"
+
+/* The table, and three views of it: a regular column as the partition key, a regular column as a
+ * descending clustering column, and the table's key columns in another order. */
+#define VL_CREATE_TABLE(name)                                                                      \
+    "CREATE TABLE " name " (k int, c int, a int, b int, d int, PRIMARY KEY (k, c))"
+#define VL_CREATE_VIEW_BY_A(table)                                                                 \
+    "CREATE MATERIALIZED VIEW by_a AS SELECT * FROM " table                                        \
+    " WHERE a IS NOT NULL AND k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (a, k, c)"
+#define VL_CREATE_VIEW_BY_B(table)                                                                 \
+    "CREATE MATERIALIZED VIEW by_b AS SELECT k, c, b, d FROM " table                               \
+    " WHERE k IS NOT NULL AND c IS NOT NULL AND b IS NOT NULL PRIMARY KEY (k, b, c) WITH "         \
+    "CLUSTERING ORDER BY (b DESC, c ASC)"
+#define VL_CREATE_VIEW_BY_C(table)                                                                 \
+    "CREATE MATERIALIZED VIEW by_c AS SELECT k, c, b FROM " table                                  \
+    " WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)"
+
+struct view_lib {
+    struct rng rng;
+    const struct base_table *table;
+    int64_t now_s;
+    unsigned partitions;
+    int64_t ts_base, ts_max; /* timestamps are ts_base + 1 to ts_base + ts_max */
+    bool no_ttl;
+    bool ties; /* concentrates writes on one row per partition, mostly with TTLs */
+};
+extern struct view_lib vl;
+
+void vl_put_pkey(int k, struct base_buf *out);
+/* A write of one partition, appended; now and then nothing. */
+void vl_draw_write(struct base_buf *out);
+
+enum { VL_LINES_MAX = 256, VL_LINE = 160 };
+struct vl_lines {
+    char text[VL_LINES_MAX][VL_LINE];
+    size_t count;
+};
+/* The view's columns of the live rows of a source of `of`, the view or its table, with times and
+ * TTLs; not of rows that have no place in the view. Takes the source over. */
+void vl_read_lines(struct base_source *live, const struct base_read *cmd,
+                   const struct base_table *of, const struct base_table *view,
+                   struct vl_lines *out);
+/* False, and says where they differ. */
+bool vl_equal(const char *what, const struct base_table *view, const struct vl_lines *expected,
+              const struct vl_lines *found);
+
+#endif

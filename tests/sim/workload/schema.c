@@ -1,0 +1,135 @@
+/* The schema of the workloads' tables: the DDL that clients send, and what the metadata log says
+ * about the tables. */
+#include "tests/sim/workload/workload.h"
+
+#include <inttypes.h>
+
+#include "cql/cql.h"
+
+#define STATEMENT_SIZE 256
+
+static const struct base_table *find_table(const struct base_schema *schema,
+                                           const struct cm_table *t)
+{
+    return base_schema_table(schema, base_slice_str(t->keyspace), base_slice_str(t->name));
+}
+
+/* Returns the index of the first base table that `schema` lacks, or run->table_count. */
+static size_t find_missing_table(const struct wl_run *run, const struct base_schema *schema)
+{
+    size_t i = 0;
+    while (i < run->table_count &&
+           (run->workload->tables[i].is_view || find_table(schema, &run->tables[i])))
+        i++;
+    return i;
+}
+
+bool wl_has_tables(const struct wl_run *run, const struct base_schema *schema)
+{
+    return find_missing_table(run, schema) == run->table_count;
+}
+
+/* Translates a statement about table `t` into a change, which points into `arena` and `schema`. */
+static struct base_change compile_ddl(struct wl_run *run, const struct cm_table *t,
+                                      const char *text, const struct base_schema *schema,
+                                      int64_t now_us, struct base_arena *arena)
+{
+    struct cql_context context = {
+        .schema = schema, .keyspace = base_slice_str(t->keyspace), .now_us = now_us};
+    struct cql_statement *statement;
+    struct cql_ddl ddl;
+    struct base_err err = {0};
+    rng_fill(&run->w->rng, context.new_id.b, sizeof context.new_id.b);
+    text = cluster_must(base_arena_strdup(arena, base_slice_str(text)));
+    if (cql_parse(arena, base_slice_str(text), &statement, &err) != BASE_OK ||
+        cql_analyze_ddl(arena, statement, &context, &ddl, &err) != BASE_OK)
+        cluster_fail(run->w, "%s: %s", text, err.text);
+    return ddl.change;
+}
+
+void wl_create_tables(struct wl_mix *mix)
+{
+    struct base_arena arena;
+    base_arena_init(&arena);
+    for (struct wl_run *run = mix->runs; run < mix->runs + WL_KINDS; run++)
+        for (size_t i = 0; i < run->table_count; i++) {
+            const struct wl_table *table = &run->workload->tables[i];
+            if (table->is_view && mix->options.ddl_percent && rng_one_in(&run->w->rng, 2))
+                continue; /* A client creates it later, so that it has to be built. */
+            const struct base_change change = compile_ddl(run, &run->tables[i], table->definition,
+                                                          mix->load->log.schema, 0, &arena);
+            cluster_world_change(run->w, &change);
+        }
+    base_arena_fini(&arena);
+}
+
+/* Draws a statement that changes table number `index`, or creates it if it is missing. */
+static void draw_statement(struct wl_run *run, size_t index, const struct base_schema *schema,
+                           char text[STATEMENT_SIZE])
+{
+    const struct wl_table *spec = &run->workload->tables[index];
+    const struct base_table *table = find_table(schema, &run->tables[index]);
+    struct rng *rng = &run->w->rng;
+    if (!table) {
+        snprintf(text, STATEMENT_SIZE, "%s", spec->definition);
+    } else if (spec->is_view && rng_one_in(rng, 3)) {
+        snprintf(text, STATEMENT_SIZE, "DROP MATERIALIZED VIEW %s", spec->name);
+    } else if (!spec->is_view && run->mix->options.truncates &&
+               run->truncations_proposed + 1 < WL_ERAS_MAX && rng_one_in(rng, 2)) {
+        run->truncations_proposed++;
+        snprintf(text, STATEMENT_SIZE, "TRUNCATE %s", spec->name);
+    } else if (spec->indexed_column && table->index_count && rng_one_in(rng, 3)) {
+        snprintf(text, STATEMENT_SIZE, "DROP INDEX %s_index", spec->name);
+    } else if (spec->indexed_column && !table->index_count) {
+        snprintf(text, STATEMENT_SIZE, "CREATE INDEX %s_index ON %s (%s)", spec->name, spec->name,
+                 spec->indexed_column);
+    } else {
+        snprintf(text, STATEMENT_SIZE, "ALTER %s %s WITH comment = 'change %" PRIu64 "'",
+                 spec->is_view ? "MATERIALIZED VIEW" : "TABLE", spec->name,
+                 ++run->load->next_value);
+    }
+}
+
+bool wl_start_schema_change(struct wl_client *client)
+{
+    struct wl_run *run = client->run;
+    struct cl_client *base = client->base;
+    char text[STATEMENT_SIZE];
+    size_t index = find_missing_table(run, base->schema);
+    if (index == run->table_count) {
+        if (!rng_chance(&run->w->rng, run->mix->options.ddl_percent))
+            return false;
+        index = rng_below(&run->w->rng, run->table_count);
+    }
+    const struct cm_table *t = &run->tables[index];
+    if (base->node->guest || !base_schema_keyspace(base->schema, base_slice_str(t->keyspace)))
+        return false;
+    draw_statement(run, index, base->schema, text);
+    base->body =
+        compile_ddl(run, t, text, base->schema, cluster_node_timestamp(base->node), &base->arena);
+    cl_propose_change(base);
+    return true;
+}
+
+bool wl_record_change(struct wl_mix *mix, const struct base_change *change)
+{
+    const struct base_schema *schema = mix->load->log.schema;
+    bool concerns_workload = false;
+    for (struct wl_run *run = mix->runs; run < mix->runs + WL_KINDS; run++)
+        for (size_t i = 0; i < run->table_count; i++) {
+            struct cm_table *t = &run->tables[i];
+            const struct base_table *table = find_table(schema, t);
+            t->id = table ? table->id : (struct base_uuid){{0}};
+            if (table)
+                cl_init_replication(mix->load, base_schema_keyspace(schema, table->keyspace),
+                                    &t->replication);
+            if (!base_slice_equal(change->name, base_slice_str(t->name)))
+                continue;
+            concerns_workload = true;
+            if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
+                run->table_eras[i] = ++run->era;
+                run->era_epochs[run->era] = schema->epoch;
+            }
+        }
+    return concerns_workload;
+}
