@@ -70,6 +70,8 @@ tests_sim_libcluster_la_SOURCES = \
 	node/core/void.c \
 	tests/sim/cluster_away.c \
 	tests/sim/cluster_away.h \
+	tests/sim/cluster_batch.c \
+	tests/sim/cluster_batch.h \
 	tests/sim/cluster_change.c \
 	tests/sim/cluster_end.c \
 	tests/sim/cluster_end.h \

@@ -197,6 +197,8 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
     log->ring = ring;
     if (!ring_state_check(ring))
         cluster_fail(load->w, "after entry %" PRIu64 " the ring is none", epoch);
+    if (change.kind < BASE_COUNT(load->applied_changes))
+        load->applied_changes[change.kind]++;
     if (!wl_record_change(load->workloads, &change) && change.kind == BASE_CHANGE_TABLE_CREATE)
         table_made(load, log->schema, &change);
     if (change.kind == BASE_CHANGE_KEYSPACE_ALTER)

@@ -8,6 +8,7 @@
 
 #include "lsm/lsm.h"
 #include "replication/replication.h"
+#include "tests/sim/cluster_batch.h"
 
 #define STOP_MAX_NS (5 * CLUSTER_S) /* node/cluster/cluster.c gives it as long */
 
@@ -411,6 +412,12 @@ void cf_heal(struct cf_faults *f)
             cluster_fail(w, "%s does not start although its disk is whole: %s", node->address,
                          err.text);
     }
+}
+
+void cf_record_coverage(const struct cf_faults *f)
+{
+    for (size_t i = 0; i < CF_KINDS; i++)
+        cb_record_feature(f->load->workloads, names[i], f->counts[i] > 0);
 }
 
 void cf_fini(struct cf_faults *f)

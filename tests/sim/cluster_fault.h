@@ -70,6 +70,8 @@ void cf_begin(struct cf_faults *f, struct cluster_world *w, struct cl_load *load
 void cf_kill(struct cf_faults *f, size_t index, uint64_t for_ns);
 /* Everything is mended: links, disks, paused and dead nodes; nothing goes wrong any more. */
 void cf_heal(struct cf_faults *f);
+/* Records which faults occurred (cluster_batch.h). */
+void cf_record_coverage(const struct cf_faults *f);
 void cf_fini(struct cf_faults *f);
 
 #endif

@@ -168,7 +168,8 @@ struct cl_load {
     /* its coordinator begins with it; may be NULL */
     void (*on_batch)(void *ctx, struct cluster_node *node);
     void *hooks_ctx;
-    uint64_t next_value, outcomes[32]; /* by code */
+    uint64_t next_value, outcomes[32];                  /* by code */
+    uint64_t applied_changes[BASE_CHANGE_TOPOLOGY + 1]; /* log entries by kind */
     uint64_t truncations, drops, creates, alters, index_changes, index_reads, index_finds;
 };
 

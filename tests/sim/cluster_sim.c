@@ -5,7 +5,8 @@
  *   [--scene NAME] [--needle VALUE] [--twice] [--quiet]
  *
  * Without arguments: the seeds that once failed, a few seeds twice (the same trace both times),
- * then a hundred (cluster_more.sh has more). A failure prints the seed; --seed N repeats it.
+ * then a hundred (cluster_more.sh has more). A failure prints the seed; --seed N repeats it. With
+ * --runs, all seeds run even if some fail, and the coverage is printed (cluster_batch.h).
  *
  * What would break without it: everything that docs/architecture.md says of a cluster under
  * faults. */
@@ -15,6 +16,7 @@
 
 #include "tests/lib/scale.h"
 #include "tests/sim/cluster_away.h"
+#include "tests/sim/cluster_batch.h"
 #include "tests/sim/cluster_end.h"
 #include "tests/sim/cluster_members.h"
 #include "tests/sim/cluster_regroup.h"
@@ -550,6 +552,31 @@ static void print_end(const struct cluster_world *w, const struct cl_load *load)
            load->index_reads, load->index_finds, load->log.count, w->installs, w->trace.hash);
 }
 
+static void record_coverage(const struct cl_load *load, const struct cf_faults *faults)
+{
+    const struct cluster_world *w = load->w;
+    const struct wl_mix *mix = load->workloads;
+    bool joined = false, left = false;
+    for (size_t i = 0; i < w->options.nodes; i++) {
+        const struct cluster_node *node = &w->nodes[i];
+        joined |= i >= w->options.nodes - w->options.late && !node->outside;
+        left |= node->outside && node->generation > 0;
+    }
+    cb_record_feature(mix, "any run", true);
+    cb_record_feature(mix, "two data centres", w->options.dcs > 1);
+    cb_record_feature(mix, "coordinator-only node", w->options.guests > 0);
+    cb_record_feature(mix, "reads by index", load->index_finds > 0);
+    cb_record_feature(mix, "ALTER TABLE", load->applied_changes[BASE_CHANGE_TABLE_ALTER] > 0);
+    cb_record_feature(mix, "DROP TABLE or VIEW", load->applied_changes[BASE_CHANGE_TABLE_DROP] > 0);
+    cb_record_feature(mix, "TRUNCATE", load->applied_changes[BASE_CHANGE_TABLE_TRUNCATE] > 0);
+    cb_record_feature(mix, "ALTER KEYSPACE", load->applied_changes[BASE_CHANGE_KEYSPACE_ALTER] > 0);
+    cb_record_feature(mix, "bootstrap", joined);
+    cb_record_feature(mix, "node removed", left);
+    cb_record_feature(mix, "lost messages", w->net.lost > 0);
+    cb_record_feature(mix, "repeated messages", w->net.repeated > 0);
+    cf_record_coverage(faults);
+}
+
 static enum scene asked_scene;
 
 static void on_fail(struct cluster_world *w)
@@ -681,6 +708,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         cluster_fail(w, "a member's version is not what its program speaks");
     if (!s->quiet)
         print_end(w, &load);
+    record_coverage(&load, &faults);
     uint64_t hash = w->trace.hash;
     cmb_fini(&members);
     cf_fini(&faults);
@@ -703,7 +731,33 @@ static void run_twice(const struct settings *s, uint64_t seed)
     exit(1);
 }
 
-static void run_default(struct settings *s)
+static void run_requested(const void *ctx, uint64_t seed)
+{
+    const struct settings *s = ctx;
+    if (s->twice)
+        run_twice(s, seed);
+    else
+        run_seed(s, seed);
+}
+
+/* Returns the exit status. */
+static int run_seeds(const struct settings *s, uint64_t first, uint64_t runs)
+{
+    if (runs == 1) { /* in this process, for a debugger */
+        run_requested(s, first);
+        return 0;
+    }
+    const struct cb_options batch = {.first_seed = first,
+                                     .runs = runs,
+                                     .stops_at_failure = s->canary != CLUSTER_CANARY_NONE,
+                                     .is_representative =
+                                         !s->canary && !s->scene && !s->nodes && !s->steps,
+                                     .run_seed = run_requested,
+                                     .ctx = s};
+    return cb_run_seeds(&batch) ? 0 : 1;
+}
+
+static int run_default(struct settings *s)
 {
     s->quiet = false;
     for (size_t i = 0; i < BASE_COUNT(regressions); i++)
@@ -715,8 +769,7 @@ static void run_default(struct settings *s)
     s->scene = asked_scene = SCENE_DRAWN;
     for (uint64_t seed = 1; seed <= 5; seed++)
         run_twice(s, seed);
-    for (uint64_t seed = 6, end = 6 + scale_rounds(100); seed < end; seed++)
-        run_seed(s, seed);
+    return run_seeds(s, 6, scale_rounds(100));
 }
 
 static enum cluster_canary canary_named(const char *name)
@@ -789,12 +842,7 @@ int main(int argc, char **argv)
             return 2;
         }
     }
-    if (argc == 1) {
-        run_default(&s);
-        return 0;
-    }
-    uint64_t first = s.seed ? s.seed : 1, runs = s.runs ? s.runs : 1;
-    for (uint64_t seed = first; seed < first + runs; seed++)
-        s.twice ? run_twice(&s, seed) : (void)run_seed(&s, seed);
-    return 0;
+    if (argc == 1)
+        return run_default(&s);
+    return run_seeds(&s, s.seed ? s.seed : 1, s.runs ? s.runs : 1);
 }

@@ -2,8 +2,7 @@
  * accounts. What breaks without it: half a transaction; one that happens twice; two that each read
  * what the other changes; a sum that never was. TRANSACTION_SEEDS=FROM-TO runs others.
  *
- * Account k is row 1 of partition k: its balance, and how many transactions have changed it. The
- * first two are a pair that may be overdrawn in one, never in both together. */
+ * The model is tests/lib/bank.h. Account k is row 1 of partition k. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,18 +12,11 @@
 #include "base/row/transaction.h"
 #include "base/type/key.h"
 #include "replication/replication.h"
+#include "tests/lib/bank.h"
 #include "tests/lib/rng.h"
 #include "tests/unit/replication/write/storm.h"
 
-enum { ACCOUNTS = 5, START = 100, CLIENTS = 6 };
-
-enum kind { MOVE, DRAW, AUDIT, OPEN };
-
-struct account {
-    bool there;
-    int balance;
-    unsigned changes;
-};
+enum { ACCOUNTS = BANK_ACCOUNTS, CLIENTS = 6 };
 
 struct job {
     struct repl_transaction transaction;
@@ -33,27 +25,22 @@ struct job {
     struct base_transaction_partition partitions[ACCOUNTS];
     struct base_read cmds[ACCOUNTS];
     uint8_t pkeys[ACCOUNTS][64];
-    int accounts[ACCOUNTS], count;
-    struct account seen[ACCOUNTS];
+    struct bank_transaction model;
     struct wt_write writes; /* where the mutations are put together */
     size_t node;
-    enum kind kind;
-    int amount;
     bool busy, done;
-    uint64_t at_most; /* transactions that had begun … */
-    uint64_t at_least;
 };
 
-static uint64_t begun, applied, unknown, refused;
+static struct bank bank;
 
-static void read_account(const struct base_transaction_read *read, struct account *out)
+static void read_account(const struct base_transaction_read *read, struct bank_account *out)
 {
     struct base_rows rows = {0};
     struct base_live_row live;
     struct base_row row;
     struct base_cell cell;
     struct base_err err;
-    *out = (struct account){0};
+    *out = (struct bank_account){0};
     base_rows_open(&rows, read->cmd, read->table, read->rows);
     ck_ok(base_rows_next(&rows, &live, &err), err);
     if (live.pkey.len) {
@@ -62,16 +49,15 @@ static void read_account(const struct base_transaction_read *read, struct accoun
         ck_assert_int_eq(base_cells_next(&it, &cell), 1);
         char text[32];
         snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(cell.value));
-        ck_assert_int_eq(sscanf(text, "%d %u", &out->balance, &out->changes), 2);
-        out->there = true;
+        ck_assert_int_eq(sscanf(text, "%d %u", &out->gain, &out->version), 2);
     }
     base_rows_close(&rows);
 }
 
-static void put_account(struct job *j, int k, struct account a)
+static void put_account(struct job *j, int k, struct bank_account a)
 {
     char text[32];
-    snprintf(text, sizeof text, "%d %u", a.balance, a.changes + 1);
+    snprintf(text, sizeof text, "%d %u", a.gain, a.version);
     wt_add(&j->writes, j->node, k, 1, text, 0);
 }
 
@@ -79,29 +65,16 @@ static int decide(struct base_transaction *what, struct base_err *err)
 {
     struct job *j = BASE_CONTAINER(what, struct job, what);
     (void)err;
-    for (int i = 0; i < j->count; i++) {
-        read_account(&what->reads[i], &j->seen[i]);
+    for (int i = 0; i < j->model.count; i++) {
+        read_account(&what->reads[i], &j->model.values[i]);
         what->reads[i].rows = NULL;
     }
     wt_write_fini(&j->writes);
     wt_write_init(&j->writes, BASE_CL_QUORUM);
-    struct account from = j->seen[0], to = j->seen[1];
-    if (j->kind == OPEN) {
-        for (int i = 0; i < j->count; i++)
-            if (!j->seen[i].there)
-                put_account(j, j->accounts[i], (struct account){.balance = START});
-    } else if (j->kind == MOVE && from.balance >= j->amount) {
-        from.balance -= j->amount;
-        to.balance += j->amount;
-        put_account(j, j->accounts[0], from);
-        put_account(j, j->accounts[1], to);
-    } else if (j->kind == DRAW && from.balance + to.balance >= j->amount) {
-        struct account sink = j->seen[2];
-        from.balance -= j->amount;
-        sink.balance += j->amount;
-        put_account(j, j->accounts[0], from);
-        put_account(j, j->accounts[2], sink);
-    }
+    bank_decide(&j->model);
+    for (int i = 0; i < j->model.count; i++)
+        if (j->model.changed[i])
+            put_account(j, j->model.accounts[i], j->model.values[i]);
     what->mutations = base_buf_view(&j->writes.mutations);
     what->mutation_count = j->writes.write.what.mutation_count;
     return BASE_OK;
@@ -118,13 +91,12 @@ static void begin(struct job *j, size_t node)
     j->node = node;
     j->busy = true;
     j->done = false;
-    j->at_least = applied;
-    begun += j->kind != AUDIT;
+    bank_begin(&bank, &j->model);
     wt_write_init(&j->writes, BASE_CL_QUORUM);
     cluster_node_sync_clock(&w.nodes[node]);
-    for (int i = 0; i < j->count; i++) {
+    for (int i = 0; i < j->model.count; i++) {
         uint8_t value[4];
-        base_put_be32(value, (uint32_t)j->accounts[i]);
+        base_put_be32(value, (uint32_t)j->model.accounts[i]);
         base_buf_init(&pkey, sizeof j->pkeys[0]);
         ck_assert_int_eq(base_pkey_put(base_slice(value, 4), &pkey), BASE_OK);
         memcpy(j->pkeys[i], pkey.data, pkey.len);
@@ -139,9 +111,9 @@ static void begin(struct job *j, size_t node)
         j->partitions[i] = (struct base_transaction_partition){wt_table->id, key};
     }
     j->what = (struct base_transaction){.reads = j->reads,
-                                        .read_count = (size_t)j->count,
+                                        .read_count = (size_t)j->model.count,
                                         .partitions = j->partitions,
-                                        .partition_count = (size_t)j->count,
+                                        .partition_count = (size_t)j->model.count,
                                         .decide = decide};
     j->transaction = (struct repl_transaction){.what = &j->what, .done = job_done};
     repl_transaction_start(w.nodes[node].repl, &j->transaction);
@@ -153,39 +125,17 @@ static bool is_done(struct cluster_world *world, void *ctx)
     return ((struct job *)ctx)->done;
 }
 
-/* The sum of all, as it was at one moment. */
-static void judge_audit(const struct job *j, uint64_t seed)
-{
-    int sum = 0;
-    uint64_t changes = 0;
-    for (int i = 0; i < ACCOUNTS; i++) {
-        sum += j->seen[i].balance;
-        changes += j->seen[i].changes;
-    }
-    ck_assert_msg(sum == ACCOUNTS * START, "seed %" PRIu64 ": the sum is %d", seed, sum);
-    ck_assert_msg(j->seen[0].balance + j->seen[1].balance >= 0,
-                  "seed %" PRIu64 ": the pair is overdrawn", seed);
-    changes = (changes - ACCOUNTS) / 2;
-    ck_assert_msg(changes >= j->at_least && changes <= begun - refused,
-                  "seed %" PRIu64 ": %" PRIu64 " transactions are seen; %" PRIu64
-                  " were done before, %" PRIu64 " have begun",
-                  seed, changes, j->at_least, begun - refused);
-}
-
 static void end(struct job *j, uint64_t seed)
 {
     const int rc = j->transaction.outcome.rc;
-    const bool wrote = j->what.mutation_count > 0;
+    const bool unknown = rc == BASE_E_UNKNOWN || rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED;
+    const enum bank_outcome outcome = rc == BASE_OK ? BANK_COMMITTED
+                                      : unknown     ? BANK_UNKNOWN
+                                                    : BANK_ABORTED;
+    char complaint[BANK_COMPLAINT_SIZE];
     j->busy = false;
-    if (j->kind == AUDIT && rc == BASE_OK)
-        judge_audit(j, seed);
-    else if (j->kind != AUDIT && rc == BASE_OK && wrote)
-        applied++;
-    else if (j->kind != AUDIT && rc != BASE_OK &&
-             (rc == BASE_E_UNKNOWN || rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED))
-        unknown++;
-    else if (j->kind != AUDIT)
-        refused++;
+    ck_assert_msg(bank_end(&bank, &j->model, outcome, complaint), "seed %" PRIu64 ": %s", seed,
+                  complaint);
     wt_write_fini(&j->writes);
 }
 
@@ -197,41 +147,18 @@ static int run(struct job *j, size_t node, uint64_t seed)
     return j->transaction.outcome.rc;
 }
 
-static void all_accounts(struct job *j, enum kind kind)
+static void init_job(struct job *j, struct bank_transaction model)
 {
-    memset(j, 0, sizeof *j);
-    j->kind = kind;
-    j->count = ACCOUNTS;
-    for (int i = 0; i < ACCOUNTS; i++)
-        j->accounts[i] = i;
+    *j = (struct job){.model = model};
 }
 
+/* Starts a new history. Accounts that were never written have their initial balance. */
 static void open_accounts(uint64_t seed)
 {
     static struct job j;
-    for (int i = 0; i < 10; i++) { /* messages may be lost */
-        all_accounts(&j, OPEN);
-        if (run(&j, 0, seed) == BASE_OK && !j.what.mutation_count)
-            break;
-    }
-    ck_assert_msg(j.transaction.outcome.rc == BASE_OK, "%s", j.transaction.outcome.err.text);
-    begun = applied = unknown = refused = 0;
-}
-
-static void draw_job(struct job *j, struct rng *rng)
-{
-    all_accounts(j, (enum kind)rng_below(rng, 3));
-    j->amount = 1 + (int)rng_below(rng, START);
-    if (j->kind == MOVE) {
-        j->count = 2;
-        j->accounts[0] = 2 + (int)rng_below(rng, ACCOUNTS - 2);
-        j->accounts[1] = (j->accounts[0] + 1 + (int)rng_below(rng, ACCOUNTS - 1)) % ACCOUNTS;
-    } else if (j->kind == DRAW) {
-        j->count = 3;
-        j->accounts[0] = (int)rng_below(rng, 2);
-        j->accounts[1] = 1 - j->accounts[0];
-        j->accounts[2] = 2 + (int)rng_below(rng, ACCOUNTS - 2);
-    }
+    bank = (struct bank){0};
+    init_job(&j, bank_make_audit());
+    run(&j, 0, seed);
 }
 
 START_TEST(by_hand)
@@ -241,20 +168,16 @@ START_TEST(by_hand)
     wt_start_all();
     open_accounts(0);
     for (int i = 0; i < 4; i++) {
-        all_accounts(&j, MOVE);
-        j.count = 2;
-        j.accounts[0] = 2;
-        j.accounts[1] = 3;
-        j.amount = 40;
+        init_job(&j, bank_make_transfer(2, 3, 40));
         const uint64_t from = w.now_ns;
         ck_assert_int_eq(run(&j, (size_t)i, 0), BASE_OK);
         ck_assert_uint_eq(j.what.mutation_count, i < 2 ? 2 : 0);
         ck_assert_uint_lt(w.now_ns - from, 100 * CLUSTER_MS);
-        all_accounts(&j, AUDIT);
+        init_job(&j, bank_make_audit());
         ck_assert_int_eq(run(&j, (size_t)(i + 1) % 4, 0), BASE_OK);
-        ck_assert_int_eq(j.seen[2].balance, i ? 20 : 60);
+        ck_assert_int_eq(j.model.values[2].gain, i ? -80 : -40);
     }
-    ck_assert_uint_eq(applied, 2);
+    ck_assert_uint_eq(bank.applied, 2);
     wt_end();
 }
 END_TEST
@@ -275,11 +198,7 @@ START_TEST(crowd)
     open_accounts(0);
     const uint64_t from = w.now_ns;
     for (int i = 0; i < CROWD; i++) {
-        all_accounts(&jobs[i], MOVE);
-        jobs[i].count = 2;
-        jobs[i].accounts[0] = i % ACCOUNTS;
-        jobs[i].accounts[1] = (i + 1 + i % 3) % ACCOUNTS;
-        jobs[i].amount = 1;
+        init_job(&jobs[i], bank_make_transfer(i % ACCOUNTS, (i + 1 + i % 3) % ACCOUNTS, 1));
         begin(&jobs[i], (size_t)i % 3);
     }
     for (int i = 0; i < CROWD; i++) {
@@ -289,9 +208,9 @@ START_TEST(crowd)
         end(&jobs[i], 0);
     }
     ck_assert_uint_lt(w.now_ns - from, CROWD * 50 * CLUSTER_MS);
-    all_accounts(&audit, AUDIT);
+    init_job(&audit, bank_make_audit());
     ck_assert_int_eq(run(&audit, 1, 0), BASE_OK);
-    ck_assert_uint_eq(applied, CROWD);
+    ck_assert_uint_eq(bank.applied, CROWD);
     wt_end();
 }
 END_TEST
@@ -303,20 +222,15 @@ START_TEST(coordinator_dies)
     wt_init(&(struct wt_options){.nodes = 4, .guests = 1, .rf = 3, .seed = (uint64_t)_i + 1});
     wt_start_all();
     open_accounts(0);
-    all_accounts(&j, MOVE);
-    j.count = 2;
-    j.accounts[0] = 2;
-    j.accounts[1] = 3;
-    j.amount = 40;
+    init_job(&j, bank_make_transfer(2, 3, 40));
     begin(&j, 4);
     for (int i = 0; i < _i * 2; i++)
         cluster_step(&w);
-    const bool told = j.done && j.transaction.outcome.rc == BASE_OK;
     cluster_node_kill(&w.nodes[4], false);
-    wt_write_fini(&j.writes);
-    applied = told;
+    ck_assert(j.done);
+    end(&j, 0);
     for (int i = 0; i < 4; i++) {
-        all_accounts(&j, AUDIT);
+        init_job(&j, bank_make_audit());
         ck_assert_msg(run(&j, (size_t)i, 0) == BASE_OK, "%s", j.transaction.outcome.err.text);
     }
     wt_end();
@@ -348,7 +262,7 @@ static void run_seed(uint64_t seed)
                 end(&jobs[i], seed);
             if (jobs[i].busy || node == SIZE_MAX || !rng_one_in(&rng, 3))
                 continue;
-            draw_job(&jobs[i], &rng);
+            init_job(&jobs[i], bank_draw_transaction(&rng));
             begin(&jobs[i], node);
         }
     wt_storm_end();
@@ -357,14 +271,13 @@ static void run_seed(uint64_t seed)
             ck_assert_msg(jobs[i].done, "seed %" PRIu64 ": a client is not answered", seed);
             end(&jobs[i], seed);
         }
-    all_accounts(&audit, AUDIT);
+    init_job(&audit, bank_make_audit());
     ck_assert_msg(run(&audit, 0, seed) == BASE_OK, "seed %" PRIu64 ": %s", seed,
                   audit.transaction.outcome.err.text);
-    ck_assert_msg(applied > 0, "seed %" PRIu64 ": nothing was written", seed);
+    ck_assert_msg(bank.applied > 0, "seed %" PRIu64 ": nothing was written", seed);
     if (getenv("TRANSACTION_SEEDS") && fflush(stdout) == 0)
-        printf("seed %" PRIu64 ": %" PRIu64 " written, %" PRIu64 " unknown, %" PRIu64
-               " changed nothing\n",
-               seed, applied, unknown, refused);
+        printf("seed %" PRIu64 ": %" PRIu64 " written, %" PRIu64 " unknown\n", seed, bank.applied,
+               bank.undecided);
     wt_end();
 }
 
