@@ -218,13 +218,17 @@ static int check_value(struct repl *repl, const struct repli_acceptor_request *r
     struct base_err err;
     int rc =
         repli_entry_apply(repl->schema, repl->ring, base_buf_view(&request->value), &applied, &err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
+        bool same_group = ring_group(applied.ring->epoch) == ring_group(repl_epoch(repl));
         repli_applied_fini(&applied);
-    else if (rc != BASE_E_NOMEM)
+        *text = "this node has accepted a quorum recovery for the entry";
+        return same_group && repli_regroup_in_doubt(repl) ? BASE_E_BUSY : BASE_OK;
+    }
+    if (rc != BASE_E_NOMEM)
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "metadata: refused to accept an entry that cannot be applied: %s", err.text);
     *text = "the entry cannot be applied";
-    return rc == BASE_OK || rc == BASE_E_NOMEM ? rc : BASE_E_INVALID;
+    return rc == BASE_E_NOMEM ? rc : BASE_E_INVALID;
 }
 
 /* Writing. */
@@ -272,7 +276,7 @@ static void put_ended(struct repl *repl)
     record_settle(repl);
     bool votes =
         a->first->kind == REPLI_ACCEPTOR_PREPARE || a->first->kind == REPLI_ACCEPTOR_ACCEPT;
-    if (votes && a->first->epoch <= repl_epoch(repl))
+    if (votes && (a->first->epoch <= repl_epoch(repl) || repl->metadata->learner.current))
         refuse(repl, dequeue(a), BASE_E_STALE, "the entry is decided");
     else
         answer_ok(repl);

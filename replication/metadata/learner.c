@@ -203,6 +203,20 @@ static bool is_shut_out(const struct repl *repl, const struct ring_state *ring)
            ring_member_find(ring, repl->config.host_id) < 0;
 }
 
+/* Returns whether `epoch` belongs to a group that this node may have left (regroup.c, invariant 4).
+ * If so, the queue is discarded and the quorum recovery is resumed. */
+static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
+{
+    struct repli_learner *l = learner_of(repl);
+    if (ring_group(epoch) != ring_group(repl_epoch(repl)) || !repli_regroup_in_doubt(repl))
+        return false;
+    while (l->queue)
+        learned_free(queue_take(l));
+    l->target = repl_epoch(repl);
+    repli_metadata_resume_recovery(repl);
+    return true;
+}
+
 /* The queue's first entry is the next one: begin it. False: later, or never. */
 static bool apply_first(struct repl *repl)
 {
@@ -216,6 +230,10 @@ static bool apply_first(struct repl *repl)
     }
     if (rc != BASE_OK) {
         refused(repl, rc, err.text);
+        return false;
+    }
+    if (defer_to_recovery(repl, l->applied.ring->epoch)) {
+        repli_applied_fini(&l->applied);
         return false;
     }
     if (is_shut_out(repl, l->applied.ring)) {
@@ -259,7 +277,7 @@ static bool begin_install(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     uint64_t epoch = l->ring->epoch;
-    if (epoch <= repl_epoch(repl)) {
+    if (epoch <= repl_epoch(repl) || defer_to_recovery(repl, epoch)) {
         forget_checkpoint(l);
         return false;
     }

@@ -453,6 +453,8 @@ static void metadata_handle(struct repl *repl, struct repl_inbound *in)
 static void slow_fired(struct repl *repl, struct repli_timer *timer)
 {
     repli_timer_arm_after(repl, timer, SLOW_NS);
+    if (repli_regroup_in_doubt(repl))
+        repli_metadata_recover(repl);
     struct base_uuid who = {0};
     uint64_t greatest = repl_epoch(repl);
     for (size_t i = 0; i < repl->ring->member_count; i++) {
@@ -465,6 +467,12 @@ static void slow_fired(struct repl *repl, struct repli_timer *timer)
     }
     if (greatest > repl_epoch(repl))
         repli_metadata_behind(repl, who, greatest);
+}
+
+void repli_metadata_resume_recovery(struct repl *repl)
+{
+    if (!proposer_of(repl)->first)
+        repli_timer_arm_after(repl, &repl->metadata->slow, 0);
 }
 
 static int metadata_open(struct repl *repl, struct base_err *err)
@@ -487,6 +495,12 @@ static void metadata_start(struct repl *repl)
         return;
     repli_timer_arm_after(repl, &repl->metadata->slow, SLOW_NS);
     repli_freshness_start(repl);
+    if (!repli_regroup_in_doubt(repl))
+        return;
+    base_logf(repl->ports.log, BASE_LOG_WARN,
+              "metadata: resuming an interrupted `ringlet cluster recover`; this node applies no "
+              "other change until all members that took part in it have responded");
+    repli_metadata_resume_recovery(repl);
 }
 
 static void metadata_close(struct repl *repl)

@@ -296,6 +296,13 @@ struct repli_regroup;
 /* Who has to agree to the proposal of this change if it begins a new group; 0: it does not. */
 size_t repli_regroup_acceptors(const struct repl *repl, const struct repl_change *change,
                                struct base_uuid acceptors[RING_VOTERS_MAX]);
+/* Returns whether this node has accepted a RECOVER for the next entry that may have been chosen. It
+ * must then neither accept nor apply anything of the old group (regroup.c, invariant 4). */
+bool repli_regroup_in_doubt(const struct repl *repl);
+/* Reports the `value` that phase 1 among repli_regroup_acceptors has selected. Returns whether that
+ * quorum may choose it; if not, the next round asks the ordinary voters. */
+bool repli_regroup_may_complete(struct repl *repl, const struct repl_change *change,
+                                struct base_slice value);
 void repli_regroup_close(struct repl *repl);
 
 struct repli_metadata {
@@ -310,6 +317,7 @@ struct repli_metadata {
     size_t proposed_next;
     struct repli_agreement *agreements;
     struct repli_regroup *regroup; /* under way, or NULL */
+    uint64_t not_recovery;         /* an entry for which no RECOVER was chosen, or 0 */
     bool stopped;                  /* an entry could not be applied or made durable */
     char stopped_text[256];
 };
@@ -322,6 +330,8 @@ void repli_change_submit(struct repl *repl, struct repl_change *change);
 /* Somebody has applied the entry after our epoch and nobody hands it out: see whether the voters
  * have accepted it. No effect while a proposal is under way, which does the same. */
 void repli_metadata_recover(struct repl *repl);
+/* Resumes, from a later event, the RECOVER that this node is in doubt about. */
+void repli_metadata_resume_recovery(struct repl *repl);
 void repli_change_cancel(struct repl *repl, struct repl_change *change); /* done is not called */
 /* The first proposal's time is over, or nobody can be reached: its client gets
  * repli_proposer_verdict's answer. */

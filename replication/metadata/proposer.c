@@ -339,6 +339,11 @@ static void phase_won(struct repl *repl)
         repli_proposal_give_up(repl, p->first);
         return;
     }
+    if (p->round == REPLI_ROUND_PREPARE && p->needs_all &&
+        !repli_regroup_may_complete(repl, p->first->change, value)) {
+        round_again(repl);
+        return;
+    }
     if (p->round == REPLI_ROUND_PREPARE) {
         p->round = REPLI_ROUND_ACCEPT;
         for (struct repli_proposal *q = p->first; q; q = q->next)

@@ -10,9 +10,15 @@
  *  1. Nothing is proposed while a majority of the voters answers: it can change the members itself.
  *  2. A member that answered is in the new group, whoever did not is not: what only he knew of the
  *     log is lost, and he is shut out by the epoch (ring_group).
- *  3. One at a time at a node. Two nodes that do it at once are two proposers for one entry. */
+ *  3. One at a time at a node. Two nodes that do it at once are two proposers for one entry.
+ *  4. The quorum of a RECOVER need not intersect a majority of the old voters, who may be alive. So
+ *     a survivor that has accepted one is "in doubt": it neither accepts nor learns an ordinary
+ *     entry in its place, also after a restart, and it runs the instance to its end. The doubt ends
+ *     when another survivor turns out to have accepted or applied an ordinary entry, which proves
+ *     that the RECOVER was not chosen. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
@@ -89,28 +95,91 @@ static void fail(struct repli_regroup *r, int rc, const char *text)
 
 /* Who has to agree. */
 
-static bool is_lost(const struct repli_regroup *r, struct base_uuid host_id)
+static bool contains(const struct base_uuid *hosts, size_t count, struct base_uuid host_id)
 {
-    for (size_t i = 0; i < r->lost_count; i++)
-        if (base_uuid_equal(r->lost[i], host_id))
+    for (size_t i = 0; i < count; i++)
+        if (base_uuid_equal(hosts[i], host_id))
             return true;
     return false;
+}
+
+static size_t list_acceptors(const struct repl *repl, const struct base_uuid *lost,
+                             size_t lost_count, struct base_uuid acceptors[RING_VOTERS_MAX])
+{
+    size_t count = 0;
+    for (int voters = 1; voters >= 0 && count == 0; voters--)
+        for (size_t i = 0; i < repl->ring->member_count && count < RING_VOTERS_MAX; i++) {
+            const struct ring_member *m = &repl->ring->members[i];
+            if ((m->voter || !voters) && !contains(lost, lost_count, m->host_id))
+                acceptors[count++] = m->host_id;
+        }
+    return count;
+}
+
+/* Returns the number of acceptors that `entry` needs if it is a RECOVER, and 0 otherwise. */
+static size_t list_entry_acceptors(const struct repl *repl, struct base_slice entry,
+                                   struct base_uuid acceptors[RING_VOTERS_MAX])
+{
+    struct base_arena arena;
+    struct base_change change;
+    struct ring_change topology;
+    size_t count = 0;
+    base_arena_init(&arena);
+    if (base_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
+        change.kind == BASE_CHANGE_TOPOLOGY &&
+        ring_change_kind(change.topology) == RING_CHANGE_RECOVER &&
+        ring_change_decode(&arena, change.topology, &topology, NULL) == BASE_OK)
+        count = list_acceptors(repl, topology.hosts, topology.host_count, acceptors);
+    base_arena_fini(&arena);
+    return count;
+}
+
+/* Returns the number of acceptors of the RECOVER that this node is in doubt about, or 0. */
+static size_t list_doubt_acceptors(const struct repl *repl,
+                                   struct base_uuid acceptors[RING_VOTERS_MAX])
+{
+    const struct repli_acceptor_record *vote = &repl->metadata->acceptor.now;
+    uint64_t epoch = repl_epoch(repl);
+    if (vote->epoch != epoch + 1 || !vote->value.len || repl->metadata->not_recovery == epoch + 1)
+        return 0;
+    size_t count = list_entry_acceptors(repl, base_buf_view(&vote->value), acceptors);
+    for (size_t i = 0; i < count; i++) {
+        struct repl_peer_info info = {0};
+        repli_gossip_get(repl, acceptors[i], &info);
+        if (info.epoch > epoch && ring_group(info.epoch) == ring_group(epoch))
+            return 0;
+    }
+    return contains(acceptors, count, repl->config.host_id) ? count : 0;
+}
+
+bool repli_regroup_in_doubt(const struct repl *repl)
+{
+    struct base_uuid acceptors[RING_VOTERS_MAX];
+    return list_doubt_acceptors(repl, acceptors) > 0;
+}
+
+static bool is_operators_change(const struct repl *repl, const struct repl_change *change)
+{
+    return repl->metadata->regroup && change == &repl->metadata->regroup->topology.change;
 }
 
 size_t repli_regroup_acceptors(const struct repl *repl, const struct repl_change *change,
                                struct base_uuid acceptors[RING_VOTERS_MAX])
 {
     const struct repli_regroup *r = repl->metadata->regroup;
-    size_t count = 0;
-    if (!r || change != &r->topology.change)
-        return 0;
-    for (int voters = 1; voters >= 0 && count == 0; voters--)
-        for (size_t i = 0; i < repl->ring->member_count && count < RING_VOTERS_MAX; i++) {
-            const struct ring_member *m = &repl->ring->members[i];
-            if ((m->voter || !voters) && !is_lost(r, m->host_id))
-                acceptors[count++] = m->host_id;
-        }
-    return count;
+    return is_operators_change(repl, change)
+               ? list_acceptors(repl, r->lost, r->lost_count, acceptors)
+               : list_doubt_acceptors(repl, acceptors);
+}
+
+bool repli_regroup_may_complete(struct repl *repl, const struct repl_change *change,
+                                struct base_slice value)
+{
+    struct base_uuid acceptors[RING_VOTERS_MAX];
+    if (list_entry_acceptors(repl, value, acceptors) > 0)
+        return true;
+    repl->metadata->not_recovery = repl_epoch(repl) + 1;
+    return is_operators_change(repl, change);
 }
 
 /* Proposing. */
@@ -136,10 +205,8 @@ static void proposed(struct repl *repl, struct repli_topology *topology,
 
 static bool is_expected(const struct repli_regroup *r, struct base_uuid host_id)
 {
-    for (size_t i = 0; i < r->client->expected_count; i++)
-        if (base_uuid_equal(r->client->expected[i], host_id))
-            return true;
-    return r->client->expected_count == 0;
+    return r->client->expected_count == 0 ||
+           contains(r->client->expected, r->client->expected_count, host_id);
 }
 
 /* All have answered, or will not: who is lost? */
@@ -164,7 +231,8 @@ static void judge(struct repli_regroup *r)
         return;
     }
     for (size_t i = 0; i < repl->ring->member_count; i++)
-        live += repl->ring->members[i].voter && !is_lost(r, repl->ring->members[i].host_id);
+        live += repl->ring->members[i].voter &&
+                !contains(r->lost, r->lost_count, repl->ring->members[i].host_id);
     if (live > voters / 2) {
         snprintf(text, sizeof text,
                  "%zu of the metadata log's %zu voters live, which is a majority: nothing is to be "

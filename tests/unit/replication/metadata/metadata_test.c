@@ -484,6 +484,50 @@ START_TEST(a_checkpoint_that_cannot_be_made_durable)
 }
 END_TEST
 
+static void regroup_done(struct repl_regroup *regroup)
+{
+    free(regroup->lost);
+}
+
+/* The survivors choose a RECOVER, and none of them can install it. The members that they gave up
+ * are alive and choose another entry. After a restart the survivors must keep to their choice. */
+START_TEST(a_chosen_recovery_survives_a_failed_install)
+{
+    static const struct repl_meta_ops ops = {fail_some};
+    const size_t survivors = (size_t)_i, nodes = 2 * survivors + 1;
+    struct repl_regroup order = {.done = regroup_done};
+    begin((unsigned)nodes);
+    failing = REPL_META_INSTALL;
+    for (size_t i = 0; i < survivors; i++) {
+        lw.w.nodes[i].apart = true;
+        lw.w.nodes[i].meta_port.ops = &ops;
+    }
+    lw.w.options.late_max_ns = 1000000 * CLUSTER_S; /* no blocked message arrives after all */
+    cluster_node_sync_clock(&lw.w.nodes[0]);
+    repl_regroup_start(lw.w.nodes[0].repl, &order);
+    cluster_run(&lw.w, 30 * CLUSTER_S);
+    ck_assert_int_eq(order.outcome.rc, BASE_E_UNKNOWN);
+    struct log_change *c = log_create(survivors, "old_group");
+    log_run_until_done(c);
+    expect(c, BASE_OK);
+    for (size_t i = 0; i < survivors; i++)
+        cluster_node_kill(&lw.w.nodes[i], false);
+    for (size_t i = 0; i < survivors; i++) {
+        lw.w.nodes[i].apart = false;
+        lw.w.nodes[i].meta_port.ops = &cluster_meta_ops;
+        log_start(i);
+        cluster_run(&lw.w, 30 * CLUSTER_S);
+        ck_assert(!log_has_keyspace(i, "old_group"));
+    }
+    for (size_t i = 0; i < nodes; i++) {
+        ck_assert_uint_eq(ring_group(log_epoch(i)), i < survivors);
+        ck_assert_int_eq(repl_stage(lw.w.nodes[i].repl),
+                         i < survivors ? REPL_MEMBER : REPL_REFUSED);
+    }
+    log_world_end();
+}
+END_TEST
+
 /* A vote is durable before it is told: the power goes right after. With 2 of 3 voters that is every
  * vote of a change. */
 START_TEST(power_goes_at_every_moment)
@@ -529,6 +573,7 @@ int main(void)
     tcase_add_test(t, a_stale_change_is_told_at_once);
     tcase_add_test(t, a_catalog_that_fails);
     tcase_add_test(t, a_checkpoint_that_cannot_be_made_durable);
+    tcase_add_loop_test(t, a_chosen_recovery_survives_a_failed_install, 1, 3);
     tcase_add_test(t, power_goes_at_every_moment);
     suite_add_tcase(s, t);
     return ck_main(s);
