@@ -9,7 +9,7 @@
 #include "replication/read/page.h"
 #include "tests/sim/cluster_end.h"
 
-#define FINAL_ATTEMPTS_MAX 10
+#define FINAL_ATTEMPTS_MAX 50
 
 const struct wl_workload *const wl_workloads[WL_KINDS] = {
     [WL_REGISTERS] = &wl_registers,
@@ -321,6 +321,15 @@ void wl_start_read(struct wl_client *client, size_t table, int k, int c, int con
 
 /* Final checks. */
 
+/* Paxos may still be recovering an earlier request, and a coordinator with a wrong clock refuses
+ * writes even after healing. */
+static bool is_worth_retrying(const struct wl_client *client)
+{
+    const struct wl_run *run = client->run;
+    return (client->rc == BASE_E_TIMEOUT && run->workload->uses_paxos) ||
+           (client->rc == BASE_E_UNAVAILABLE && run->w->options.config.clock_fail_ns);
+}
+
 void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, void *ctx),
                     void *ctx)
 {
@@ -336,7 +345,7 @@ void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, 
         start(client, ctx);
         if (!cluster_run_until(run->w, cl_is_idle, run->load, 60 * CLUSTER_S))
             cluster_fail(run->w, "%s: a final request does not end", run->workload->name);
-        if (client->rc != BASE_E_TIMEOUT || !run->workload->uses_paxos)
+        if (!is_worth_retrying(client))
             break;
     }
     if (client->rc != BASE_OK)

@@ -158,8 +158,8 @@ void wl_start_read(struct wl_client *client, size_t table, int k, int c, int con
 enum cm_outcome wl_classify_write(struct wl_client *client, const struct repl_outcome *outcome);
 /* Ends the request. wl_start_write and wl_start_read call it themselves. */
 void wl_end_request(struct wl_client *client, const struct repl_outcome *outcome);
-/* For final checks: calls start(client, ctx) and runs the cluster until that request ends. Retries
- * a few times while Paxos recovers earlier requests, and fails the run if none succeeds. */
+/* For final checks: calls start(client, ctx) and runs the cluster until that request ends. Fails
+ * the run if the request does not succeed. */
 void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, void *ctx),
                     void *ctx);
 
