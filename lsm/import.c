@@ -228,7 +228,8 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_view **old, str
     return next ? BASE_OK : base_err_no_memory(err, "an import");
 }
 
-int lsm_import_commit(struct lsm_store *store, uint64_t number, struct base_err *err)
+int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
+                      struct base_err *err)
 {
     struct lsmi_import *import = get(store, number, err);
     struct lsmi_view *old = NULL;
@@ -239,7 +240,9 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, struct base_err 
     import->failed |= rc != BASE_OK;
     if (rc == BASE_OK && import->count) {
         pthread_mutex_lock(&store->manifest_lock);
-        rc = commit_locked(import, &old, err);
+        rc = lsm_table_check_epoch(import->table, epoch, err);
+        if (rc == BASE_OK)
+            rc = commit_locked(import, &old, err);
         pthread_mutex_unlock(&store->manifest_lock);
         lsmi_view_release(old);
     }

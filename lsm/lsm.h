@@ -96,6 +96,13 @@ BASE_MUST int lsm_table_drop(struct lsm_store *store, struct lsm_table *table,
 /* Remove all data written before now: flush nothing, forget memtables and SSTables. Durable on
  * return. */
 BASE_MUST int lsm_table_truncate(struct lsm_table *table, struct base_err *err);
+/* Records that the table is truncated at the metadata epoch `epoch`; a smaller value than before
+ * has no effect. On return, no write accepted under an earlier epoch enters the table any more (see
+ * lsm_write_at). Call it before lsm_table_truncate and again after each lsm_table_open, because the
+ * value is not durable. */
+void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch);
+/* Returns STALE if the table was truncated after `epoch`, otherwise OK. [loop] */
+BASE_MUST int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_err *err);
 /* NULL: none [loop] */
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id);
 /* Tables on disk that nobody declared (dropped while we were away): removed by lsm_replay. */
@@ -127,6 +134,15 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
  * */
 BASE_MUST int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
                         enum lsm_durability durability, uint64_t timeout_ns, struct base_err *err);
+/* Applies a group like lsm_write, for a writer that knows the schema up to the metadata epoch
+ * `epoch`. This is where TRUNCATE is enforced (docs/decisions/0006-truncate-by-epoch.md):
+ *  - If a table of the group was truncated after `epoch`, nothing is applied and the result is
+ *    STALE. The writer must catch up with the schema and try again.
+ *  - Otherwise, a mutation stamped with an epoch before its table's truncation is discarded, and
+ *    the others are applied. lsm_write does this too. */
+BASE_MUST int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice group,
+                           size_t mutation_count, enum lsm_durability durability,
+                           uint64_t timeout_ns, struct base_err *err);
 /* May a write of so many bytes (LSM_DURABLE_LOG or less) wait for more than one write() to a file
  * that is there: for a sync, memory, a new segment, or another thread? A guess for who must not
  * wait (an event loop); never waits itself. [loop] */
@@ -251,8 +267,10 @@ BASE_MUST int lsm_import_open(struct lsm_store *store, struct base_uuid table_id
 BASE_MUST int lsm_import_take(struct lsm_store *store, uint64_t number, struct base_slice piece,
                               struct base_err *err);
 /* All that was taken is durable and can be read, or nothing; the import is closed. After a failure
- * it is not: it may be tried again. NOTFOUND: the table was dropped. */
-BASE_MUST int lsm_import_commit(struct lsm_store *store, uint64_t number, struct base_err *err);
+ * it is not: it may be tried again. NOTFOUND: the table was dropped. STALE: it was truncated
+ * after `epoch`, the metadata epoch at which the export was requested. */
+BASE_MUST int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
+                                struct base_err *err);
 void lsm_import_close(struct lsm_store *store, uint64_t number); /* what was not committed goes */
 
 struct lsm_table_stats {

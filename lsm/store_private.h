@@ -154,6 +154,7 @@ struct lsm_table {
     struct lsmi_owned *kept; /* likewise: lsm_table_keep_repaired */
     bool dropped;
     bool truncating;
+    _Atomic uint64_t truncated_epoch; /* changes under switch_lock exclusive */
     struct lsmi_flush flush;
     struct lsmi_compact compact;
     struct lsmi_index_job index_job;

@@ -529,6 +529,26 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     return BASE_OK;
 }
 
+void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)
+{
+    pthread_rwlock_wrlock(&table->store->switch_lock); /* waits for the writes in progress */
+    if (epoch > atomic_load(&table->truncated_epoch))
+        atomic_store(&table->truncated_epoch, epoch);
+    pthread_rwlock_unlock(&table->store->switch_lock);
+}
+
+int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_err *err)
+{
+    const uint64_t truncated = atomic_load(&table->truncated_epoch);
+    if (BASE_LIKELY(epoch >= truncated))
+        return BASE_OK;
+    return base_err_set(
+        err, BASE_E_STALE,
+        "the request is from epoch %llu, but its table was truncated at epoch %llu; "
+        "try again",
+        (unsigned long long)epoch, (unsigned long long)truncated);
+}
+
 int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;

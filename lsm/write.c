@@ -179,6 +179,7 @@ struct group_index {
     struct group_entry *entries; /* one per mutation, in the group's order */
     struct group_entry **tails;  /* the last entry of each bucket */
     unsigned bucket_bits;
+    size_t truncated_count; /* mutations that are stamped before their table's truncation */
     struct group_entry inline_entries[INLINE_ENTRIES];
     struct group_entry *inline_tails[INLINE_ENTRIES];
 };
@@ -198,6 +199,7 @@ static bool init_index(struct group_index *index, size_t count)
     while (bits < BUCKET_BITS_MAX && (size_t)1 << bits < count)
         bits++;
     index->bucket_bits = bits;
+    index->truncated_count = 0;
     if (count <= INLINE_ENTRIES) {
         index->entries = index->inline_entries;
         index->tails = memset(index->inline_tails, 0, sizeof *index->tails << bits);
@@ -220,10 +222,11 @@ static void link_entry(struct group_index *index, struct group_entry *entry, str
     *tail = entry;
 }
 
-/* Checks that every mutation decodes, that its table is open, and that there are `count` of them.
- * Fills the index and *first. The caller holds switch_lock. */
-static int group_check(struct lsm_store *store, struct base_slice group, size_t count,
-                       struct group_index *index, struct base_mutation *first, struct base_err *err)
+/* Checks that every mutation decodes, that its table is open and was not truncated after `epoch`,
+ * and that there are `count` of them. Fills the index and *first. The caller holds switch_lock. */
+static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slice group,
+                       size_t count, struct group_index *index, struct base_mutation *first,
+                       struct base_err *err)
 {
     struct base_reader in = base_reader(group);
     size_t n = 0;
@@ -240,6 +243,11 @@ static int group_check(struct lsm_store *store, struct base_slice group, size_t 
             base_uuid_print(m.table_id, id);
             return base_err_set(err, BASE_E_NOTFOUND, "write: no table with id %s", id);
         }
+        const uint64_t truncated =
+            atomic_load_explicit(&table->truncated_epoch, memory_order_relaxed);
+        if (BASE_UNLIKELY(epoch < truncated))
+            return lsm_table_check_epoch(table, epoch, err);
+        index->truncated_count += base_mutation_is_truncated(&m, truncated);
         if (n == 0)
             *first = m;
         if (n < count) {
@@ -307,8 +315,33 @@ static void group_failed(struct lsm_store *store, uint64_t position, size_t appl
     base_logf(store->options.log, BASE_LOG_ERROR, "%s", cause.text);
 }
 
+/* Appends the mutations of a checked group that no TRUNCATE has removed. The caller holds
+ * switch_lock. */
+static int copy_untruncated(struct base_slice group, const struct group_index *index,
+                            struct base_buf *out)
+{
+    struct base_reader in = base_reader(group);
+    int rc = BASE_OK;
+    for (const struct group_entry *e = index->entries; rc == BASE_OK && base_reader_left(&in);
+         e++) {
+        struct base_mutation m;
+        bool ok = base_mutation_decode(&in, &m);
+        BASE_ASSERT(ok); /* group_check saw it */
+        if (!base_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
+            rc = base_buf_put(out, e->start, (size_t)(in.p - e->start));
+    }
+    return rc;
+}
+
 int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
               enum lsm_durability durability, uint64_t timeout_ns, struct base_err *err)
+{
+    return lsm_write_at(store, UINT64_MAX, group, mutation_count, durability, timeout_ns, err);
+}
+
+int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice group,
+                 size_t mutation_count, enum lsm_durability durability, uint64_t timeout_ns,
+                 struct base_err *err)
 {
     struct base_err own;
     err = err ? err : &own;
@@ -333,7 +366,23 @@ int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_
     struct base_mutation first;
     uint64_t position = 0;
     size_t applied = 0;
-    int rc = group_check(store, group, mutation_count, &index, &first, err);
+    int rc = group_check(store, epoch, group, mutation_count, &index, &first, err);
+    if (BASE_UNLIKELY(rc == BASE_OK && index.truncated_count)) {
+        /* The truncated mutations must not reach the commit log, so start over without them. */
+        const size_t left = mutation_count - index.truncated_count;
+        struct base_buf rest;
+        base_buf_init(&rest, SIZE_MAX);
+        rc = copy_untruncated(group, &index, &rest);
+        pthread_rwlock_unlock(&store->switch_lock);
+        free_index(&index);
+        if (rc != BASE_OK)
+            rc = base_err_no_memory(err, "write");
+        else if (left)
+            rc =
+                lsm_write_at(store, epoch, base_buf_view(&rest), left, durability, timeout_ns, err);
+        base_buf_fini(&rest);
+        return rc;
+    }
     if (rc == BASE_OK && durability != LSM_DURABLE_MEMORY)
         rc = lsmi_log_append(store->log, group, (uint32_t)mutation_count, &position, err);
     else if (rc == BASE_OK)

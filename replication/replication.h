@@ -117,6 +117,9 @@ struct repl_read_need repl_read_need(const struct repl *repl,
 
 unsigned repl_version(const struct repl *repl); /* that all members speak; 0: no cluster yet */
 struct base_versions repl_versions(const struct repl *repl); /* that this program speaks */
+/* Completes a decoded log entry with what follows from the versions of the members in `ring`, the
+ * state that it is applied to. Call it before base_schema_apply. */
+void repl_change_set_features(struct base_change *change, const struct ring_state *ring);
 bool repl_has(const struct repl *repl, enum repl_feature feature);
 /* INVALID and who lacks it. */
 BASE_MUST int repl_need(const struct repl *repl, enum repl_feature feature, struct base_err *err);

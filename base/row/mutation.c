@@ -11,7 +11,7 @@
 
 #define MUTATION_FLAGS_KNOWN                                                                       \
     (BASE_MUTATION_PARTITION_DELETION | BASE_MUTATION_STATIC | BASE_MUTATION_RANGES |              \
-     BASE_MUTATION_ROWS)
+     BASE_MUTATION_ROWS | BASE_MUTATION_EPOCH)
 
 bool base_mutation_range(struct base_reader *ranges, struct base_range_deletion *out)
 {
@@ -42,6 +42,8 @@ bool base_mutation_decode(struct base_reader *in, struct base_mutation *out)
         !base_get_u8(in, &flags) || (flags & ~MUTATION_FLAGS_KNOWN))
         return base_reader_fail(in);
     memcpy(m.table_id.b, id.data, 16);
+    if ((flags & BASE_MUTATION_EPOCH) && (!base_get_varint(in, &m.epoch) || m.epoch == 0))
+        return base_reader_fail(in);
     if ((flags & BASE_MUTATION_PARTITION_DELETION) && !base_deletion_get(in, &m.deletion))
         return base_reader_fail(in);
     if ((flags & BASE_MUTATION_STATIC) &&
@@ -185,6 +187,33 @@ int base_mutation_put(struct base_buf *out, struct base_uuid table_id, struct ba
         p = base_put_bytes(p, rows[i].row);
     }
     out->len = (size_t)(p - out->data);
+    return BASE_OK;
+}
+
+int base_mutations_put_stamped(struct base_buf *out, struct base_slice mutations, uint64_t epoch)
+{
+    struct base_reader in = base_reader(mutations);
+    if (epoch == 0) /* a peer may claim it, but no table exists at that epoch */
+        return BASE_E_CORRUPT;
+    while (base_reader_left(&in) > 0) {
+        const uint8_t *start = in.p;
+        struct base_mutation m;
+        if (!base_mutation_decode(&in, &m))
+            return BASE_E_CORRUPT;
+        int rc = base_buf_reserve(out, (size_t)(in.p - start) + BASE_VARINT_LEN_MAX);
+        if (rc != BASE_OK)
+            return rc;
+        const uint8_t *flags = m.pkey.data + m.pkey.len;
+        const size_t head_len = (size_t)(flags - start), tail_len = (size_t)(in.p - flags) - 1;
+        uint8_t *p = out->data + out->len;
+        memcpy(p, start, head_len);
+        p += head_len;
+        *p++ = *flags | BASE_MUTATION_EPOCH;
+        if (m.epoch == 0)
+            p = base_put_varint(p, epoch);
+        memcpy(p, flags + 1, tail_len);
+        out->len = (size_t)(p + tail_len - out->data);
+    }
     return BASE_OK;
 }
 

@@ -4,6 +4,7 @@
  * mutation := table id (16 bytes)
  *             pkey: varint length, bytes             (base/type/key.h; the token is inside)
  *             flags u8
+ *             [epoch varint, not 0]                                    EPOCH
  *             [partition deletion: zigzag ts varint, local_s varint]   PARTITION_DELETION
  *             [static row: varint length, row]                         STATIC
  *             [count varint, count × (lo, hi: varint length, bytes; zigzag ts, local_s)]
@@ -24,12 +25,14 @@ enum base_mutation_flag {
     BASE_MUTATION_STATIC = 0x02,
     BASE_MUTATION_RANGES = 0x04,
     BASE_MUTATION_ROWS = 0x08,
+    BASE_MUTATION_EPOCH = 0x10,
 };
 
 /* The head, decoded; rows and ranges are walked. Slices borrow from the encoded mutation. */
 struct base_mutation {
     struct base_uuid table_id;
     struct base_slice pkey;
+    uint64_t epoch; /* see base_mutations_put_stamped; 0 if the mutation has no stamp */
     struct base_deletion deletion;
     struct base_slice static_row;
     uint64_t range_count;
@@ -66,6 +69,19 @@ BASE_MUST int base_mutation_put(struct base_buf *out, struct base_uuid table_id,
                                 struct base_slice static_row,
                                 const struct base_range_deletion *ranges, size_t range_count,
                                 const struct base_mutation_row_part *rows, size_t row_count);
+
+/* Appends the encoded `mutations`, stamping each that has no stamp yet with `epoch`, the metadata
+ * epoch (not 0) under which the write was accepted. A mutation that is applied later than it was
+ * accepted needs the stamp so that a TRUNCATE in between removes it. Functions that build a new
+ * mutation from others do not copy the stamp. Returns CORRUPT, NOMEM or LIMIT. */
+BASE_MUST int base_mutations_put_stamped(struct base_buf *out, struct base_slice mutations,
+                                         uint64_t epoch);
+/* Returns whether the mutation has a stamp from before a TRUNCATE at `truncated_epoch`. */
+static inline bool base_mutation_is_truncated(const struct base_mutation *m,
+                                              uint64_t truncated_epoch)
+{
+    return m->epoch != 0 && m->epoch < truncated_epoch;
+}
 
 /* The least and the greatest timestamp in it; of nothing: INT64_MAX, BASE_TS_NONE. False:
  * damaged. */

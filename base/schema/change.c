@@ -252,6 +252,8 @@ static int table_after(struct apply *a, const struct base_table *old, const stru
     table->view = old->view;
     int64_t truncated_us = truncate ? c->time_us : c->table_new->truncated_us;
     table->truncated_us = truncated_us > old->truncated_us ? truncated_us : old->truncated_us;
+    table->truncated_epoch =
+        truncate && c->records_epoch ? c->expected_epoch + 1 : old->truncated_epoch;
     *out = table;
     return BASE_OK;
 }
@@ -296,6 +298,8 @@ static int views_follow(struct apply *a, const struct base_table *old, const str
             return no_memory(a);
         if (now->truncated_us > old->truncated_us)
             view->truncated_us = now->truncated_us;
+        if (now->truncated_epoch > old->truncated_epoch)
+            view->truncated_epoch = now->truncated_epoch;
         tables[i] = view;
     }
     return rc;
@@ -328,6 +332,14 @@ static int apply_table(struct apply *a)
     ks->tables = tables;
     ks->table_count = ks->table_count + create - drop;
     return rc;
+}
+
+bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoch)
+{
+    for (size_t i = 0; epoch < schema->epoch && i < schema->table_count; i++)
+        if (schema->tables_by_id[i]->truncated_epoch > epoch)
+            return true;
+    return false;
 }
 
 /* The door. */

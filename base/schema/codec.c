@@ -16,7 +16,8 @@ enum form {
     FORM_INDEXED = 2,
     FORM_VIEWS = 3,
     FORM_VIEW_CONDITIONS = 4, /* base_view_has_extended_conditions */
-    FORM_LATEST = FORM_VIEW_CONDITIONS,
+    FORM_TRUNCATED_EPOCH = 5,
+    FORM_LATEST = FORM_TRUNCATED_EPOCH,
 };
 enum { TYPE_FROZEN = 0x01 };
 enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02 };
@@ -161,6 +162,8 @@ static void put_indexes(struct writer *w, const struct base_table *table)
 
 static enum form form_of(const struct base_table *table)
 {
+    if (table->truncated_epoch)
+        return FORM_TRUNCATED_EPOCH;
     if (table->view)
         return base_view_has_extended_conditions(table->view) ? FORM_VIEW_CONDITIONS : FORM_VIEWS;
     return had_index(table) ? FORM_INDEXED : FORM_PLAIN;
@@ -214,6 +217,8 @@ static void put_table(struct writer *w, const struct base_table *table, enum for
         put_indexes(w, table);
     if (form >= FORM_VIEWS)
         put_view(w, table->view, form);
+    if (form >= FORM_TRUNCATED_EPOCH)
+        put_varint(w, table->truncated_epoch);
 }
 
 static uint8_t keyspace_flags(const struct base_keyspace *ks)
@@ -630,6 +635,8 @@ static const struct base_table *get_table(struct decoder *d)
         get_indexes(d, table);
     if (d->form >= FORM_VIEWS)
         table->view = get_view(d);
+    if (d->form >= FORM_TRUNCATED_EPOCH)
+        table->truncated_epoch = get_varint(d);
     return table;
 }
 

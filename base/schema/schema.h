@@ -193,7 +193,8 @@ struct base_table {
     const struct base_index *indexes; /* by name */
     size_t index_count;
     uint32_t next_index_id;
-    int64_t truncated_us; /* the time of its last TRUNCATE; INT64_MIN: never truncated */
+    int64_t truncated_us;     /* the time of its last TRUNCATE; INT64_MIN: never truncated */
+    uint64_t truncated_epoch; /* of the last TRUNCATE with base_change.records_epoch, or 0 */
     struct base_table_options options;
     /* In a snapshot's tables: column indexes by ascending id; the dropped ones for base_purge. NULL
      * in a table that is not in one yet. */
@@ -244,6 +245,8 @@ const struct base_table *base_schema_table(const struct base_schema *schema,
                                            struct base_slice keyspace, struct base_slice name);
 const struct base_table *base_schema_table_by_id(const struct base_schema *schema,
                                                  struct base_uuid id);
+/* Returns whether any table has a truncated_epoch above `epoch`. */
+bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoch);
 const struct base_user_type *base_schema_type(const struct base_schema *schema,
                                               struct base_slice keyspace, struct base_slice name);
 const struct base_column *base_table_column(const struct base_table *table, struct base_slice name);
@@ -304,8 +307,11 @@ struct base_change {
     const struct base_type *type_new;   /* TYPE_* */
     const struct base_table *table_new; /* TABLE_CREATE, TABLE_ALTER */
     struct base_uuid table_id;          /* TABLE_DROP, TABLE_TRUNCATE */
-    int64_t time_us;                    /* TABLE_TRUNCATE: data with ts <= this go */
-    struct base_slice topology;         /* TOPOLOGY: ring/members.h reads it */
+    int64_t time_us;                    /* TABLE_TRUNCATE: above the table's truncated_us */
+    /* TABLE_TRUNCATE: sets truncated_epoch, which needs a newer snapshot format. This is not part
+     * of the log entry; it follows from the versions of the members (repl_change_set_features). */
+    bool records_epoch;
+    struct base_slice topology; /* TOPOLOGY: ring/members.h reads it */
     /* tells equal changes of two proposers apart; zero: proposed by nobody (a node alone) */
     struct base_uuid proposal;
 };

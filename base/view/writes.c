@@ -52,7 +52,8 @@ int base_view_partitions(const struct base_schema *schema, struct base_slice gro
             break; /* the store says so */
         const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
         bool rows = m.row_count || m.range_count || !base_deletion_is_none(m.deletion);
-        if (table && table->view_count && rows)
+        if (table && table->view_count && rows &&
+            !base_mutation_is_truncated(&m, table->truncated_epoch))
             rc = add_mutation(arena, slots, &end, table, m.pkey,
                               base_slice(start, (size_t)(in.p - start)));
     }

@@ -660,6 +660,9 @@ int cqli_analyze_table(struct cqli_analysis *a)
     change->kind =
         a->statement->kind == CQL_DROP_TABLE ? BASE_CHANGE_TABLE_DROP : BASE_CHANGE_TABLE_TRUNCATE;
     change->table_id = old->id;
-    change->time_us = a->context->now_us;
+    /* Replicas tell truncations apart by this time, so it increases even if a clock is behind. */
+    change->time_us = a->context->now_us > old->truncated_us || old->truncated_us == INT64_MAX
+                          ? a->context->now_us
+                          : old->truncated_us + 1;
     return BASE_OK;
 }

@@ -36,7 +36,7 @@ int nodei_blocks_do(struct lsm_store *store, struct repl_blocks *blocks, struct 
     case REPL_BLOCKS_TAKE:
         return lsm_import_take(store, blocks->number, base_buf_view(blocks->piece), err);
     case REPL_BLOCKS_COMMIT:
-        return lsm_import_commit(store, blocks->number, err);
+        return lsm_import_commit(store, blocks->number, blocks->epoch, err);
     case REPL_BLOCKS_IMPORT_CLOSE:
         lsm_import_close(store, blocks->number);
         break;

@@ -47,7 +47,7 @@ static enum nodei_work_lane lane_of(const struct repl_store_op *op)
 {
     bool is_long = (op->kind == REPL_STORE_READ && !op->is_short) ||
                    op->kind == REPL_STORE_REPAIR_BEGIN || op->kind == REPL_STORE_REPAIR_END;
-    return op->kind == REPL_STORE_BLOCKS || op->copied_from ? NODEI_WORK_BLOCKS
+    return op->kind == REPL_STORE_BLOCKS || op->is_streamed ? NODEI_WORK_BLOCKS
            : op->kind == REPL_STORE_WRITE                   ? NODEI_WORK_WRITES
            : is_long                                        ? NODEI_WORK_LONG_READS
                                                             : NODEI_WORK_READS;
@@ -126,8 +126,10 @@ static void run_done(struct net_task *task)
 
 /* Writes. */
 
-static int write_group(struct nodei_writer *writer, struct base_slice group, size_t count,
-                       enum repl_durability durability, uint64_t timeout_ns, struct base_err *err)
+/* Writes a group with the durability and the epoch of `first`, one of its operations. */
+static int write_group(struct nodei_writer *writer, const struct repl_store_op *first,
+                       struct base_slice group, size_t count, uint64_t timeout_ns,
+                       struct base_err *err)
 {
     static const enum lsm_durability levels[] = {
         [REPL_DURABLE_MEMORY] = LSM_DURABLE_MEMORY,
@@ -135,15 +137,21 @@ static int write_group(struct nodei_writer *writer, struct base_slice group, siz
         [REPL_DURABLE_SYNCED] = LSM_DURABLE_SYNCED,
     };
     nodei_enter(writer->session);
-    int rc = lsm_write(writer->node->store, group, count, levels[durability], timeout_ns, err);
+    int rc = lsm_write_at(writer->node->store, first->accepted_epoch, group, count,
+                          levels[first->durability], timeout_ns, err);
     nodei_leave(writer->session);
     return rc;
 }
 
 static void write_alone(struct nodei_writer *writer, struct repl_store_op *op)
 {
-    op->rc = write_group(writer, op->group, op->mutation_count, op->durability, op->timeout_ns,
-                         &op->err);
+    op->rc = write_group(writer, op, op->group, op->mutation_count, op->timeout_ns, &op->err);
+}
+
+static bool may_share_group(const struct repl_store_op *op, const struct repl_store_op *first)
+{
+    return op && op->kind == REPL_STORE_WRITE && op->durability == first->durability &&
+           op->accepted_epoch == first->accepted_epoch;
 }
 
 /* The operations from `first` that go into one group: up to the one returned (exclusive), which is
@@ -156,12 +164,11 @@ static struct repl_store_op *gather_group(struct nodei_writer *writer, struct re
     *group = first->group;
     *count = first->mutation_count;
     *timeout_ns = first->timeout_ns;
-    if (!op || op->kind != REPL_STORE_WRITE || op->durability != first->durability)
+    if (!may_share_group(op, first))
         return op;
     base_buf_reset(&writer->group);
     *count = 0;
-    for (op = first; op && op->kind == REPL_STORE_WRITE && op->durability == first->durability;
-         op = op->next) {
+    for (op = first; may_share_group(op, first); op = op->next) {
         if (writer->group.len && writer->group.len + op->group.len > GROUP_BYTES)
             break;
         if (base_buf_put_slice(&writer->group, op->group) != BASE_OK)
@@ -201,7 +208,7 @@ static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl
         write_alone(writer, first);
         return first->next;
     }
-    int rc = write_group(writer, group, count, first->durability, timeout_ns, &err);
+    int rc = write_group(writer, first, group, count, timeout_ns, &err);
     if (is_everyones(rc) || end == first->next)
         end_group(first, end, rc, &err);
     else
@@ -228,6 +235,8 @@ static void read_with(struct node *node, struct node_session *session, struct ba
         op->rc =
             lsm_read(table, op->cmd, op->cmd->filter_count == 0, NULL, 0, reuse, &source, &op->err);
     }
+    if (op->rc == BASE_OK && op->accepted_epoch)
+        op->rc = lsm_table_check_epoch(table, op->accepted_epoch, &op->err);
     nodei_leave(session);
     if (op->rc == BASE_OK)
         op->rc = op->consume(op, source, &op->err);
@@ -278,46 +287,10 @@ static void repair(struct nodei_worker *worker, struct repl_store_op *op)
     nodei_leave(worker->writer.session);
 }
 
-/* Rows that others had go where they belong only if the table was not truncated since: store and
- * schema are truncated together, under this mutex. */
-static bool is_truncated_since(struct node *node, struct base_uuid table_id, int64_t truncated_us,
-                               struct base_err *err)
-{
-    const struct base_table *table = base_schema_table_by_id(node->schema, table_id);
-    if (table && table->truncated_us == truncated_us)
-        return false;
-    base_err_set(err, BASE_E_STALE, "the table was truncated or dropped meanwhile");
-    return true;
-}
-
-static void write_copied(struct nodei_worker *worker, struct repl_store_op *op)
-{
-    struct node *node = worker->work->node;
-    pthread_mutex_lock(&node->ddl_mutex);
-    if (is_truncated_since(node, op->copied_from->id, op->copied_from->truncated_us, &op->err))
-        op->rc = BASE_E_STALE;
-    else
-        write_alone(&worker->writer, op);
-    pthread_mutex_unlock(&node->ddl_mutex);
-}
-
-static void move_blocks(struct node *node, struct repl_store_op *op)
-{
-    struct repl_blocks *blocks = op->blocks;
-    bool commits = blocks->step == REPL_BLOCKS_COMMIT;
-    if (commits)
-        pthread_mutex_lock(&node->ddl_mutex);
-    op->rc = commits && is_truncated_since(node, blocks->table_id, blocks->truncated_us, &op->err)
-                 ? BASE_E_STALE
-                 : nodei_blocks_do(node->store, blocks, &op->err);
-    if (commits)
-        pthread_mutex_unlock(&node->ddl_mutex);
-}
-
 /* The first of a list, and of writes those that go with it. The first that is left. */
 static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct repl_store_op *op)
 {
-    if (op->kind == REPL_STORE_WRITE && !op->copied_from)
+    if (op->kind == REPL_STORE_WRITE && !op->is_streamed)
         return run_writes(&worker->writer, op);
     if (atomic_load_explicit(&op->unwanted, memory_order_relaxed))
         op->rc = base_err_set(&op->err, BASE_E_CLOSED, "nobody wants the result any more");
@@ -326,9 +299,9 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
     else if (op->kind == REPL_STORE_SYNC)
         sync_store(worker, op);
     else if (op->kind == REPL_STORE_BLOCKS)
-        move_blocks(worker->work->node, op);
+        op->rc = nodei_blocks_do(worker->work->node->store, op->blocks, &op->err);
     else if (op->kind == REPL_STORE_WRITE)
-        write_copied(worker, op);
+        write_alone(&worker->writer, op);
     else if (op->kind == REPL_STORE_COUNT)
         count(worker, op);
     else
@@ -513,7 +486,7 @@ static struct repl_store_op *write_here(struct nodei_work *work, struct repl_sto
     if (end == first)
         return first;
     uint64_t start = base_clock_mono(work->node->clock).ns;
-    int rc = write_group(&work->writer, group, count, first->durability, 0, &err);
+    int rc = write_group(&work->writer, first, group, count, 0, &err);
     uint64_t now = base_clock_mono(work->node->clock).ns;
     if (now - start > SLOW_NS)
         work->calm_until_ns = now + CALM_NS;
@@ -591,7 +564,7 @@ static enum repl_answer submit_store(struct repl_store *store, struct repl_store
     struct nodei_work *work = BASE_CONTAINER(store, struct nodei_work, store);
     op->next = NULL;
     op->rc = BASE_OK;
-    if (op->kind == REPL_STORE_WRITE && !op->copied_from)
+    if (op->kind == REPL_STORE_WRITE && !op->is_streamed)
         return submit_write(work, op);
     if (op->kind == REPL_STORE_READ && read_lone(work, op))
         return REPL_DONE;

@@ -372,6 +372,7 @@ struct node_session {
     void *check_write_ctx;
     bool is_callers; /* with a reference to the node; else the node's own */
     bool unlogged;
+    uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     bool has_locks; /* alone: of node->condition_mutexes those of what it reads and writes now */
     size_t open_reads;
     struct nodei_txn txn;
@@ -405,6 +406,12 @@ static inline bool nodei_interrupted(const struct node_session *session)
 BASE_MUST int nodei_schema_open(struct node *node, struct base_err *err);
 /* After replay: finish what a crash cut off between the catalog and the store. */
 BASE_MUST int nodei_schema_heal(struct node *node, struct base_err *err);
+/* Returns whether the table was truncated between two of its snapshots. */
+bool nodei_was_truncated(const struct base_table *before, const struct base_table *after);
+/* Makes the store refuse or discard the earlier writes of every table that was truncated between
+ * the two schemas. Call it before the tables' data is removed and before `after` is published. */
+void nodei_refuse_truncated_writes(struct lsm_store *store, const struct base_schema *before,
+                                   const struct base_schema *after);
 /* Drops what ring_is_void says; before others see `after`. */
 BASE_MUST int nodei_forget_void(struct lsm_store *store, struct base_log *log,
                                 struct base_uuid host_id, const struct base_schema *schema,

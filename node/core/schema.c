@@ -141,6 +141,8 @@ static int open_table(struct node *node, const struct base_table *table, struct 
     int rc = base_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_open(node->store, &desc, &stored, err);
+    if (rc == BASE_OK)
+        lsm_table_set_truncated_epoch(stored, table->truncated_epoch);
     base_indexer_release(desc.indexer);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "open table %s", name);
 }
@@ -368,8 +370,10 @@ static int follow_store(struct node *node, const struct base_change *change,
 {
     if (before->view_count != after->view_count)
         return alter_view_bases(node, before, after, err);
-    if (change->kind == BASE_CHANGE_TABLE_TRUNCATE)
+    if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
+        nodei_refuse_truncated_writes(node->store, before, after);
         return truncate_table(node, after, change->table_id, after->epoch, err);
+    }
     if (change->kind == BASE_CHANGE_TYPE_ALTER)
         return alter_indexed(node, after, change->keyspace, err);
     if (change->kind != BASE_CHANGE_TABLE_ALTER)
@@ -447,7 +451,7 @@ static int install_prepare(struct node *node, const struct base_schema *before,
         const struct base_table *old = base_schema_table_by_id(before, table->id);
         if (!old)
             rc = open_table(node, table, err);
-        else if (old->truncated_us != table->truncated_us)
+        else if (nodei_was_truncated(old, table))
             rc = base_buf_put(truncated, table->id.b, sizeof table->id.b);
     }
     for (; rc != BASE_OK && i > 0; i--)
@@ -461,6 +465,7 @@ static int install_follow(struct node *node, const struct base_schema *before,
                           const struct base_schema *after, struct base_slice truncated,
                           struct base_err *err)
 {
+    nodei_refuse_truncated_writes(node->store, before, after);
     int rc = truncate_named(node, truncated, err);
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++)
         if (!is_new(before, after->tables_by_id[i]))

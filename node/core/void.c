@@ -39,3 +39,24 @@ int nodei_forget_void(struct lsm_store *store, struct base_log *log, struct base
     }
     return rc;
 }
+
+bool nodei_was_truncated(const struct base_table *before, const struct base_table *after)
+{
+    return before->truncated_us != after->truncated_us ||
+           before->truncated_epoch != after->truncated_epoch;
+}
+
+void nodei_refuse_truncated_writes(struct lsm_store *store, const struct base_schema *before,
+                                   const struct base_schema *after)
+{
+    for (size_t i = 0; i < after->table_count; i++) {
+        const struct base_table *table = after->tables_by_id[i];
+        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        struct lsm_table *stored = lsm_table_find(store, table->id);
+        /* If the schema does not record the epoch, the earliest possible one is used. */
+        if (old && stored && nodei_was_truncated(old, table))
+            lsm_table_set_truncated_epoch(stored, table->truncated_epoch > before->epoch
+                                                      ? table->truncated_epoch
+                                                      : before->epoch + 1);
+    }
+}

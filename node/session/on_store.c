@@ -127,7 +127,8 @@ static int write_group(struct node_session *session, const struct base_write *wh
             nodei_leave(session);
             return nodei_write_with_views(session, what, durable, err);
         }
-        rc = lsm_write(node->store, what->mutations, what->mutation_count, durability, slice, err);
+        rc = lsm_write_at(node->store, session->write_epoch, what->mutations, what->mutation_count,
+                          durability, slice, err);
         nodei_leave(session);
         if (BASE_LIKELY(rc == BASE_OK))
             return BASE_OK;
@@ -378,9 +379,9 @@ static int write_if(struct node_session *session, const struct base_table *table
     return rc;
 }
 
-static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *what, bool durable, struct base_buf *current,
-                     struct base_err *err)
+static int write_once(struct node_session *session, const struct base_table *table,
+                      const struct base_write *what, bool durable, struct base_buf *current,
+                      struct base_err *err)
 {
     if (BASE_UNLIKELY(nodei_write_counts(session, table)))
         return write_counters(session, what, durable, err);
@@ -390,6 +391,38 @@ static int write_now(struct node_session *session, const struct base_table *tabl
     int rc = write_group(session, what, durable, false, err);
     unlock(session, locks);
     return rc;
+}
+
+/* Ends an attempt to write that began at session->write_epoch, and returns whether to repeat it.
+ * The store refuses a write that a TRUNCATE has overtaken, because what it read (a condition, a
+ * counter, the old rows of a view) is gone. */
+static bool end_attempt(struct node_session *session, int rc)
+{
+    const uint64_t epoch = session->write_epoch;
+    session->write_epoch = 0;
+    if (BASE_LIKELY(rc != BASE_E_STALE))
+        return false;
+    pthread_mutex_lock(&session->node->ddl_mutex); /* waits until the TRUNCATE is published */
+    pthread_mutex_unlock(&session->node->ddl_mutex);
+    return atomic_load(&session->node->schema_epoch) > epoch;
+}
+
+static int write_now(struct node_session *session, const struct base_table *table,
+                     const struct base_write *what, bool durable, struct base_buf *current,
+                     struct base_err *err)
+{
+    if (session->write_epoch) /* part of a conditional write */
+        return write_once(session, table, what, durable, current, err);
+    const size_t current_len = current ? current->len : 0;
+    for (;;) {
+        session->write_epoch = atomic_load(&session->node->schema_epoch);
+        int rc = write_once(session, table, what, durable, current, err);
+        if (!end_attempt(session, rc))
+            return rc;
+        base_err_clear(err);
+        if (current)
+            current->len = current_len;
+    }
 }
 
 /* Reads. */
@@ -502,11 +535,10 @@ static int open_rows(struct node_session *session, struct base_transaction *t, s
     return BASE_OK;
 }
 
-static int transact(struct node_session *session, struct base_transaction *t, bool local_serial,
-                    struct base_err *err)
+static int transact_once(struct node_session *session, struct base_transaction *t,
+                         struct base_err *err)
 {
     uint64_t locks = 0;
-    (void)local_serial;
     for (size_t i = 0; i < t->partition_count; i++)
         locks |= lock_of(t->partitions[i].pkey);
     locks = lock(session, locks);
@@ -519,6 +551,21 @@ static int transact(struct node_session *session, struct base_transaction *t, bo
         rc = write_group(session, &what, true, false, err);
     unlock(session, locks);
     return rc;
+}
+
+static int transact(struct node_session *session, struct base_transaction *t, bool local_serial,
+                    struct base_err *err)
+{
+    (void)local_serial;
+    for (;;) {
+        session->write_epoch = atomic_load(&session->node->schema_epoch);
+        int rc = transact_once(session, t, err);
+        if (!end_attempt(session, rc))
+            return rc;
+        base_err_clear(err);
+        t->mutations = (struct base_slice){0};
+        t->mutation_count = 0;
+    }
 }
 
 /* The schema. */

@@ -147,6 +147,22 @@ static int build_page(struct node_session *session, const struct base_schema *sc
     return rc;
 }
 
+/* Records that the view is built without adding any more rows to it. */
+static int finish_empty(struct node_session *session, const struct base_table *view,
+                        struct progress *p, struct base_err *err)
+{
+    struct base_buf group;
+    base_buf_init(&group, UPDATES_MAX);
+    p->found.done = true;
+    int rc = repl_view_progress_add(&p->found, everything[0], everything[1]);
+    if (rc == BASE_OK)
+        rc = repl_view_progress_put(&group, view->id, &p->found, node_timestamp(session->node));
+    if (rc == BASE_OK)
+        rc = nodei_store_write(session, base_buf_view(&group), 1, true, err);
+    base_buf_fini(&group);
+    return rc;
+}
+
 static int build(struct node_session *session, const struct base_schema *schema,
                  const struct base_table *view, struct base_err *err)
 {
@@ -156,8 +172,13 @@ static int build(struct node_session *session, const struct base_schema *schema,
     int rc = read_progress(session, &p, err);
     bool more = rc == BASE_OK && repl_view_progress_next(&p.found, everything, 1, &after, &upto);
     p.found.done = false;
+    session->write_epoch = schema->epoch;
     while (rc == BASE_OK && more && !p.found.done)
         rc = build_page(session, schema, view, &scan, &p, after, upto, err);
+    if (rc == BASE_E_STALE) { /* the rest was truncated, and later writes maintain the view */
+        base_err_clear(err);
+        rc = finish_empty(session, view, &p, err);
+    }
     base_view_scan_fini(&scan);
     repl_view_progress_fini(&p.found);
     return rc == BASE_OK

@@ -68,6 +68,8 @@ enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op)
     repl->store_writes += op->kind == REPL_STORE_WRITE;
     op->owner = repl;
     op->epoch = repl_epoch(repl);
+    if (op->kind == REPL_STORE_WRITE && !op->accepted_epoch)
+        op->accepted_epoch = op->epoch;
     op->inner = op->done;
     op->done = store_op_done;
     op->witness = repl->witness;

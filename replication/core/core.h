@@ -247,6 +247,9 @@ static inline bool repli_is_guest(const struct repl *repl)
 bool repli_is_self(const struct repl *repl, struct base_uuid host_id);
 /* Our own index in the ring, or -1. */
 int repli_self(const struct repl *repl);
+/* Returns whether a request planned at `epoch` must be planned again, because owners have changed
+ * or a table was truncated since. */
+bool repli_is_outdated(const struct repl *repl, uint64_t epoch);
 /* We hand over all that we have, and go. */
 bool repli_is_leaving(const struct repl *repl);
 /* A member's address, for the log; "?": it is none. Borrowed from the ring. */
@@ -270,6 +273,15 @@ BASE_MUST int repli_may_propose(const struct repl *repl, const struct base_chang
                                 struct base_err *err);
 /* VERSION: the cluster uses what this program does not know. */
 BASE_MUST int repli_speaks_enough(const struct repl *repl, struct base_err *err);
+
+/* Appends `mutations` for later application, stamped with `epoch`, under which they were accepted
+ * (base_mutations_put_stamped). Every writer that stores or retries mutations must do this, so that
+ * the store can discard them after a TRUNCATE. They are appended unchanged until all members
+ * support stamps. Returns CORRUPT, NOMEM or LIMIT. */
+BASE_MUST int repli_put_stamped(const struct repl *repl, struct base_buf *out,
+                                struct base_slice mutations, uint64_t epoch);
+/* Does the same in place. After a failure the contents of the buffer are undefined. */
+BASE_MUST int repli_stamp(const struct repl *repl, struct base_buf *mutations, uint64_t epoch);
 
 /* Port calls with the counting that close needs. The op's done is wrapped: a part's `done` runs
  * inside an event. */

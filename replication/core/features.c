@@ -10,6 +10,7 @@
  * To add a feature: a name in enum repl_feature, a row here with the version that brings it
  * (BASE_VERSION_GREATEST goes up once in a release that has any), and a question, repl_has or
  * repl_need, wherever it is begun to be used. What a change of the log needs says needed_by. */
+#include "base/row/mutation.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -23,6 +24,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_VIEWS] = {"materialized views", 2},
     [REPL_FEATURE_VIEW_CONDITIONS] = {"views with multi-column or CONTAINS relations", 3},
     [REPL_FEATURE_DEGRADED_GOSSIP] = {"degraded states of other members", 3},
+    [REPL_FEATURE_WRITE_EPOCHS] = {"epoch stamps on deferred writes", 3},
     /* always of the next version, so that tests can upgrade to it (tests/upgrade) */
     [REPL_FEATURE_MADE_UP] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -40,6 +42,32 @@ struct base_versions repl_versions(const struct repl *repl)
 bool repl_has(const struct repl *repl, enum repl_feature feature)
 {
     return repl->version >= repl_features[feature].version;
+}
+
+void repl_change_set_features(struct base_change *change, const struct ring_state *ring)
+{
+    change->records_epoch = ring_version(ring) >= repl_features[REPL_FEATURE_WRITE_EPOCHS].version;
+}
+
+int repli_put_stamped(const struct repl *repl, struct base_buf *out, struct base_slice mutations,
+                      uint64_t epoch)
+{
+    return repl_has(repl, REPL_FEATURE_WRITE_EPOCHS)
+               ? base_mutations_put_stamped(out, mutations, epoch)
+               : base_buf_put_slice(out, mutations);
+}
+
+int repli_stamp(const struct repl *repl, struct base_buf *mutations, uint64_t epoch)
+{
+    struct base_buf stamped;
+    base_buf_init(&stamped, SIZE_MAX);
+    int rc = repli_put_stamped(repl, &stamped, base_buf_view(mutations), epoch);
+    if (rc == BASE_OK) {
+        base_buf_reset(mutations);
+        rc = base_buf_put_slice(mutations, base_buf_view(&stamped));
+    }
+    base_buf_fini(&stamped);
+    return rc;
 }
 
 size_t repl_version_lacking(const struct ring_state *ring, unsigned version, char *text,

@@ -107,8 +107,7 @@ struct repl_blocks {
     size_t span_count; /* REPL_BLOCKS_SPANS_MAX at most */
     const struct repl_span *spans;
     uint64_t number, files, size_bytes;
-    /* COMMIT: the table's, when the source was asked: STALE if it was truncated since */
-    int64_t truncated_us;
+    uint64_t epoch; /* COMMIT: when the source was asked; STALE if the table was truncated since */
     size_t size_max;
     struct base_slice place;
     struct base_buf *piece, *next; /* the issuer's */
@@ -125,8 +124,11 @@ struct repl_store_op {
     struct base_slice group;
     size_t mutation_count;
     enum repl_durability durability;
-    /* Others' rows, as they were when this was their table: STALE if it was truncated since */
-    const struct base_table *copied_from;
+    /* The metadata epoch that the writer knew when it accepted the write, or 0 for the current one.
+     * The result is STALE if a table of the group was truncated since (lsm_write_at). A READ that
+     * a write depends on can set it too. */
+    uint64_t accepted_epoch;
+    bool is_streamed;    /* rows copied from other replicas, which must not delay client writes */
     bool views_known;    /* replication's: the group has what its materialized views need */
     uint64_t timeout_ns; /* of waiting for memory: past it OVERLOADED */
     /* READ: a source of cmd on its table, tombstones kept, or with filters in cmd only its live
@@ -222,6 +224,7 @@ enum repl_feature {
     REPL_FEATURE_VIEWS,
     REPL_FEATURE_VIEW_CONDITIONS,
     REPL_FEATURE_DEGRADED_GOSSIP,
+    REPL_FEATURE_WRITE_EPOCHS,
     REPL_FEATURE_MADE_UP, /* for tests */
     REPL_FEATURE_COUNT,
 };

@@ -38,6 +38,11 @@ int repli_self(const struct repl *repl)
     return repli_is_guest(repl) ? -1 : ring_member_find(repl->ring, repl->config.host_id);
 }
 
+bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
+{
+    return epoch < repl->ring->fence || base_schema_truncated_since(repl->schema, epoch);
+}
+
 bool repli_is_leaving(const struct repl *repl)
 {
     int self = repli_self(repl);

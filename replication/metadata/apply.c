@@ -1,5 +1,6 @@
 /* What an entry of the metadata log leads to: a pure function of the snapshots before it. */
 #include "replication/metadata/metadata_private.h"
+#include "replication/replication.h"
 
 static int apply_topology(const struct base_schema *schema, const struct ring_state *ring,
                           struct repli_applied *out, uint64_t epoch, struct base_err *err)
@@ -21,6 +22,7 @@ int repli_entry_apply(const struct base_schema *schema, const struct ring_state 
     base_arena_init(&out->arena);
     uint64_t epoch = ring->epoch + 1;
     int rc = base_change_decode(&out->arena, entry, &out->change, err);
+    repl_change_set_features(&out->change, ring);
     if (rc == BASE_OK) /* says STALE when the entry was made against another epoch */
         rc = base_schema_apply(schema, &out->change, &out->schema, err);
     if (rc == BASE_OK && out->change.kind == BASE_CHANGE_TOPOLOGY)

@@ -201,6 +201,7 @@ static enum repl_answer submit(struct repl *repl, struct repli_paxos_ask *ask,
     ask->store_op.cmd = &ask->cmd;
     ask->store_op.consume = consume;
     ask->store_op.is_short = true;
+    ask->store_op.accepted_epoch = ask->epoch;
     ask->store_op.group = base_buf_view(&ask->group);
     ask->store_op.mutation_count = 1;
     ask->store_op.durability = REPL_DURABLE_SYNCED;
@@ -633,6 +634,8 @@ static int read_body(struct repl *repl, struct repli_paxos_ask *ask, struct base
     ask->epoch = ask->in ? ask->in->message.epoch : repl_epoch(repl);
     if (ask->epoch < repl->ring->fence)
         return base_err_set(err, BASE_E_STALE, "it was planned before owners changed");
+    if (!ask->accept && ask->epoch < table->truncated_epoch)
+        return base_err_set(err, BASE_E_STALE, "it was planned before the table was truncated");
     if (!repli_owns(repl, keyspace, base_token_get(pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node does not hold the partition");
     int rc = ask->wanted.len && !ask->has_reads ? base_conditions_check(ask->wanted, table, err)

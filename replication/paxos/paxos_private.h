@@ -267,6 +267,10 @@ void repli_poll_stop(struct repl *repl, struct repli_poll *poll);
 /* All that were asked are told that the ballot is over (written, or void), or that its promise is
  * given back. */
 void repli_poll_tell(struct repl *repl, const struct repli_poll *poll, uint64_t ballot, bool over);
+/* Replaces *mutation with a copy in `arena` that is stamped with the round's epoch. A proposer does
+ * this to its own mutation, so that recovery after a TRUNCATE cannot restore the rows. */
+BASE_MUST int repli_poll_stamp(const struct repl *repl, const struct repli_poll *poll,
+                               struct base_arena *arena, struct base_slice *mutation);
 void repli_poll_next_ballot(struct repl *repl, struct repli_poll *poll);
 /* Ask. `flags`: REPLI_PREPARE_. NOMEM: nobody was asked. */
 BASE_MUST int repli_poll_prepare(struct repl *repl, struct repli_poll *poll,

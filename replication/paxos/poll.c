@@ -98,6 +98,16 @@ int repli_poll_plan(struct repl *repl, struct repli_poll *r, struct base_arena *
     return BASE_OK;
 }
 
+int repli_poll_stamp(const struct repl *repl, const struct repli_poll *r, struct base_arena *arena,
+                     struct base_slice *mutation)
+{
+    struct base_buf stamped;
+    base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
+    int rc = repli_put_stamped(repl, &stamped, *mutation, r->epoch);
+    *mutation = base_buf_view(&stamped);
+    return rc;
+}
+
 /* Nodes use different ballots, so that who gives one back does not give back another's; the few
  * that share a number cost each other a round at most. */
 static uint64_t own_number(const struct repl *repl)

@@ -182,7 +182,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
         repli_timer_arm_after(repl, &p->again, RETRY_NS);
         return;
     }
-    if (p->poll.epoch < repl->ring->fence) {
+    if (repli_is_outdated(repl, p->poll.epoch)) {
         repli_poll_unplan(repl, &p->poll);
         int rc = plan(repl, p, p->write ? &p->write->outcome : &nobodys);
         if (rc != BASE_OK) {
@@ -273,6 +273,8 @@ static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
     p->holds = j.hold;
     if (rc == BASE_OK && proposes && promised && !p->unsure)
         rc = repli_mutation_later(p->mutation, repli_poll_newest(&p->poll), &p->arena, &mutation);
+    if (rc == BASE_OK && mutation.len)
+        rc = repli_poll_stamp(repl, &p->poll, &p->arena, &mutation);
     if (rc != BASE_OK) {
         release(repl, p);
         fail(repl, p, rc, err.text[0] ? err.text : base_err_words(rc));

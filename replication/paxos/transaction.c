@@ -211,7 +211,7 @@ static bool plan(struct repl *repl, struct transaction *t)
             wait_and_try(repl, t, RETRY_NS);
             return false;
         }
-        if (r->placement && !r->outdated && r->epoch >= repl->ring->fence)
+        if (r->placement && !r->outdated && !repli_is_outdated(repl, r->epoch))
             continue;
         repli_poll_unplan(repl, r);
         int rc = repli_poll_plan(repl, r, &t->arena, BASE_CL_ONE,
@@ -425,7 +425,7 @@ static int share_out(struct transaction *t, const struct base_transaction *what,
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct base_buf value;
         base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
-        rc = base_buf_put_slice(&value, t->parts[i].value);
+        rc = repli_put_stamped(t->repl, &value, t->parts[i].value, t->parts[i].poll.epoch);
         if (rc == BASE_OK)
             rc = repli_value_put_transaction(&value, t->id, false, t->partitions, t->part_count);
         t->parts[i].value = base_buf_view(&value);

@@ -26,7 +26,6 @@ void repl_page_begin(struct repl_page_writer *w, bool reversed, int64_t now_s, i
         .limits = *limits,
         .purge = {.now_s = now_s, .gc_before_s = gc_before_s, .purgeable_ts = INT64_MAX},
         .reversed = reversed,
-        .floor_ts = INT64_MIN,
         .start = out->len,
         .open = BASE_DELETION_NONE,
         .near = BASE_DELETION_NONE,
@@ -142,9 +141,7 @@ static int canonical(struct repl_page_writer *w, struct base_slice row, struct b
 
 static struct base_deletion visible(const struct repl_page_writer *w, struct base_deletion deletion)
 {
-    return deletion.local_s < w->purge.gc_before_s || deletion.ts <= w->floor_ts
-               ? BASE_DELETION_NONE
-               : deletion;
+    return deletion.local_s < w->purge.gc_before_s ? BASE_DELETION_NONE : deletion;
 }
 
 /* A partition. */

@@ -41,7 +41,6 @@ struct repli_replica_read {
     struct repl_command request;
     struct base_read partition, range;
     bool has_partition, has_range;
-    int64_t floor_ts;
     uint64_t fence;             /* the ring's when it was admitted */
     struct base_schema *schema; /* by index: with the table, for another thread */
     struct repl_page_writer writer;

@@ -139,7 +139,6 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not read for that part of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    r->floor_ts = table->truncated_us;
     r->fence = repl->ring->fence;
     return r->request.by_index ? admit_index(repl, r, table) : BASE_OK;
 }
@@ -391,7 +390,6 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
         limits.bytes_max = REPLI_READ_BYTES_MAX;
     repl_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                     &limits, &r->page);
-    r->writer.floor_ts = r->floor_ts;
     r->writing = true;
     if (r->has_partition || r->has_range)
         return BASE_OK;

@@ -38,7 +38,7 @@ struct repli_delivery {
     unsigned begun;                /* anew, with the table at hand */
     struct base_uuid table_id;     /* at hand; those with smaller ids are done */
     bool in_table;
-    int64_t truncated_us; /* the table's, when the source was asked */
+    uint64_t epoch; /* when the source was asked */
     struct repl_stream stream;
     struct repli_call call;
     struct repli_timer timer;
@@ -111,7 +111,7 @@ static void submit(struct repli_delivery *d, enum repl_blocks_step step)
                                      .spans = d->spans,
                                      .span_count = d->span_count,
                                      .number = d->import,
-                                     .truncated_us = d->truncated_us,
+                                     .epoch = d->epoch,
                                      .piece = &d->piece};
     d->op = (struct repl_store_op){
         .kind = REPL_STORE_BLOCKS, .done = store_done, .blocks = &d->blocks, .ctx = d};
@@ -356,7 +356,7 @@ static void ask(struct repli_delivery *d)
     d->state = ASKS;
     d->in_table = true;
     d->table_id = table->id;
-    d->truncated_us = table->truncated_us;
+    d->epoch = repl_epoch(d->repl);
     struct repli_blocks_request request = {.kind = REPLI_BLOCKS_OPEN,
                                            .table_id = table->id,
                                            .truncated_us = table->truncated_us,

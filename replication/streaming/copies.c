@@ -219,7 +219,8 @@ static void take(struct repli_walk *walk)
         .mutation_count = count,
         .durability =
             keyspace && !keyspace->durable_writes ? REPL_DURABLE_MEMORY : REPL_DURABLE_LOG,
-        .copied_from = walk->table,
+        .accepted_epoch = walk->schema->epoch,
+        .is_streamed = true,
         .timeout_ns = repl->config.range_timeout_ns,
         .ctx = copy,
     };

@@ -337,13 +337,19 @@ bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[ID_LEN]
 }
 
 int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
-                          size_t mutation_count, struct base_slice mutations,
-                          struct base_buf *group, struct repli_kept **out)
+                          uint64_t accepted_epoch, size_t mutation_count,
+                          struct base_slice mutations, struct base_buf *group,
+                          struct repli_kept **out)
 {
     int rc = base_buf_reserve(group, 2 * mutations.len + REPLI_BATCH_RECORD_ROOM);
+    struct base_buf stamped;
+    base_buf_init(&stamped, SIZE_MAX);
     *out = NULL;
     if (rc == BASE_OK)
-        rc = repli_batchlog_put(repl, head, mutation_count, mutations, group, out);
+        rc = repli_put_stamped(repl, &stamped, mutations, accepted_epoch);
+    if (rc == BASE_OK)
+        rc = repli_batchlog_put(repl, head, mutation_count, base_buf_view(&stamped), group, out);
+    base_buf_fini(&stamped);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(group, mutations);
     if (rc != BASE_OK && *out) {

@@ -245,6 +245,7 @@ static enum repl_answer submit_write(struct repl *repl, struct condition *c)
     store_op_init(c, REPL_STORE_WRITE);
     c->stage = STAGE_WRITING;
     c->store_op.group = c->mutation;
+    c->store_op.accepted_epoch = c->cmd.epoch; /* of the read that the condition was evaluated on */
     c->store_op.mutation_count = 1;
     c->store_op.durability = c->durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     c->store_op.timeout_ns = now < c->deadline_ns ? c->deadline_ns - now : 0;

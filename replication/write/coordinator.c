@@ -217,14 +217,15 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
     int member = slot_member(repl, slot);
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         return; /* 6: when somebody has it */
-    if (slot->self || op->dropped || (op->outdated && op->write) || slot->hopeless ||
-        (member >= 0 && !repli_hints_wanted(repl, (size_t)member)))
+    if ((slot->self && slot->rc != BASE_E_STALE) || op->dropped || (op->outdated && op->write) ||
+        slot->hopeless || (member >= 0 && !repli_hints_wanted(repl, (size_t)member)))
         return;
     bool any = op->consistency == BASE_CL_ANY,
          hold = op->write && repli_is_guest(repl) && !op->settle;
     if (!hold && !op->settle && op->log == REPLI_LOG_NONE && !(any && op->write)) {
         slot->hint = REPLI_HINT_KEPT; /* as far as anybody waits for it */
-        repli_hint_put(repl, slot->host_id, unit->body, unit->mutation_count, NULL, NULL);
+        repli_hint_put(repl, slot->host_id, op->epoch, unit->body, unit->mutation_count, NULL,
+                       NULL);
         return;
     }
     slot->hint = REPLI_HINT_PENDING;
@@ -236,7 +237,8 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
         unit->scopes[0].open++;
     if (op->write && !op->settle) /* the client's deadline holds for its hints too */
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
-    repli_hint_put(repl, slot->host_id, unit->body, unit->mutation_count, hint_done, slot);
+    repli_hint_put(repl, slot->host_id, op->epoch, unit->body, unit->mutation_count, hint_done,
+                   slot);
 }
 
 /* Sending. */
@@ -294,7 +296,8 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
                        (int)(text.len < 100 ? text.len : 100), (const char *)text.data);
 }
 
-/* Owners have changed since it was planned: once more, when we know them (5). */
+/* Owners have changed or a table was truncated since it was planned: once more, when we know the
+ * new epoch (5). */
 static void op_outdated(struct repl *repl, struct repli_write_op *op)
 {
     op->outdated = true;
@@ -347,6 +350,8 @@ static void own_ended(struct repl *repl, struct repl_store_op *store_op)
     slot->unit->kept = NULL;
     if (store_op->rc != BASE_OK)
         note_failure(repl, slot, store_op->rc, base_slice_str(store_op->err.text));
+    if (store_op->rc == BASE_E_STALE && slot->unit->op->write)
+        op_outdated(repl, slot->unit->op);
     slot_ended(repl, slot, store_op->rc == BASE_OK ? REPLI_SLOT_ACKED : REPLI_SLOT_FAILED);
 }
 
@@ -371,8 +376,8 @@ static void slot_write(struct repl *repl, struct repli_slot *slot)
     }
     base_buf_init_in_arena(&group, &op->arena, SIZE_MAX);
     if (rc == BASE_OK && op->log == REPLI_LOG_REPLICAS)
-        rc = repli_batchlog_record(repl, unit->message.data, unit->mutation_count, unit->body,
-                                   &group, &unit->kept);
+        rc = repli_batchlog_record(repl, unit->message.data, op->epoch, unit->mutation_count,
+                                   unit->body, &group, &unit->kept);
     if (rc != BASE_OK) {
         note_failure(repl, slot, rc, (struct base_slice){0});
         slot_ended(repl, slot, REPLI_SLOT_FAILED);
@@ -477,7 +482,7 @@ static void log_ended(struct repl *repl, struct repli_write_op *op)
 {
     int rc = op->batch->rc;
     BASE_ASSERT(op->pending > 0);
-    if (rc == BASE_OK && op->epoch < repl->ring->fence) {
+    if (rc == BASE_OK && repli_is_outdated(repl, op->epoch)) {
         /* its keepers replay what nobody plans anew */
         if (op->write)
             op_outdated(repl, op);

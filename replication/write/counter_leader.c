@@ -175,6 +175,15 @@ static void replicated(struct repl_write *write)
 {
     struct round *r = BASE_CONTAINER(write, struct round, write);
     const struct repl_outcome *o = &write->outcome;
+    const struct base_table *table = base_schema_table_by_id(r->repl->schema, r->cmd.table_id);
+    if (table && r->epoch < table->truncated_epoch) {
+        /* Every replica discards the shard, and the update may be later than the TRUNCATE if this
+         * node was behind. The coordinator repeats it. */
+        struct base_err err;
+        int rc = base_err_set(&err, BASE_E_STALE, "the table was truncated; try again");
+        fail_round(r->repl, r, rc, false, &err);
+        return;
+    }
     /* we have it, so it is counted, or will be; of a timeout nobody can say whether others have */
     const struct repli_counted how = {.rc = o->rc,
                                       .maybe = true,
@@ -260,7 +269,13 @@ static enum repl_answer submit_write(struct repl *repl, struct round *r)
 {
     store_op_init(r, REPL_STORE_WRITE);
     r->stage = STAGE_WRITING;
+    r->store_op.rc = repli_stamp(repl, &r->made, r->epoch);
+    if (r->store_op.rc != BASE_OK) {
+        (void)base_err_no_memory(&r->store_op.err, "update a counter");
+        return REPL_DONE;
+    }
     r->store_op.group = base_buf_view(&r->made);
+    r->store_op.accepted_epoch = r->epoch;
     r->store_op.mutation_count = 1;
     r->store_op.durability = r->durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     r->store_op.timeout_ns = time_left(repl, r);

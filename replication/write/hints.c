@@ -408,15 +408,19 @@ static int entrust(struct repl *repl, struct base_uuid host_id, struct base_slic
     return BASE_OK;
 }
 
-void repli_hint_put(struct repl *repl, struct base_uuid host_id, struct base_slice mutations,
-                    size_t mutation_count, void (*done)(struct repl *repl, void *ctx, int rc),
-                    void *ctx)
+void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                    struct base_slice mutations, size_t mutation_count,
+                    void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
 {
-    int rc = BASE_E_CLOSED;
-    if (!repl->closing)
+    struct base_buf stamped;
+    base_buf_init(&stamped, SIZE_MAX);
+    int rc = repl->closing ? BASE_E_CLOSED : repli_put_stamped(repl, &stamped, mutations, epoch);
+    mutations = base_buf_view(&stamped);
+    if (rc == BASE_OK)
         rc = repli_is_guest(repl) || repli_is_leaving(repl)
                  ? entrust(repl, host_id, mutations, mutation_count, done, ctx)
                  : put_start(repl, host_id, mutations, mutation_count, done, ctx);
+    base_buf_fini(&stamped);
     if (rc != BASE_OK && done)
         done(repl, ctx, rc);
 }
@@ -471,7 +475,7 @@ static void keep_for_other(struct repl *repl, struct repl_inbound *in, struct ba
         return;
     }
     *asked = (struct asked){in, cost};
-    repli_hint_put(repl, host_id, mutations, count, asked_done, asked);
+    repli_hint_put(repl, host_id, in->message.epoch, mutations, count, asked_done, asked);
 }
 
 static void hints_handle(struct repl *repl, struct repl_inbound *in)

@@ -20,8 +20,11 @@ bool repli_mutations_check(struct base_slice bytes, size_t *count)
 
 bool repli_is_truncated(const struct base_table *table, const struct base_mutation *m)
 {
-    /* A truncation goes by the timestamps of what was written. When it was kept says nothing:
-     * clocks differ. */
+    if (m->epoch)
+        return base_mutation_is_truncated(m, table->truncated_epoch);
+    if (table->truncated_epoch) /* it was deferred before the upgrade that this TRUNCATE followed */
+        return true;
+    /* Until all members support stamps, the timestamps of the cells are the only evidence. */
     int64_t oldest, newest;
     return table->truncated_us != INT64_MIN && base_mutation_times(m, &oldest, &newest) &&
            newest <= table->truncated_us; /* damaged: whoever gets it says so */

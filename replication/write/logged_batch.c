@@ -161,7 +161,7 @@ enum repl_answer repli_batch_store(struct repl *repl, struct repli_batch *batch,
     batch->deadline_ns = deadline_ns;
     int rc = base_buf_put(&batch->body, batch->head, sizeof batch->head);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&batch->body, mutations);
+        rc = repli_put_stamped(repl, &batch->body, mutations, repl_epoch(repl));
     if (rc != BASE_OK) {
         batch->rc = rc;
         return REPL_DONE;

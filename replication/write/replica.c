@@ -135,10 +135,11 @@ static bool refuse(struct looked *out, int rc, const char *text)
     return false;
 }
 
-/* Of a table that was dropped, or, if it is of before, truncated. */
+/* Returns whether the table was dropped, or truncated in a way that the store does not know after a
+ * restart, because some member did not support epoch stamps. */
 static bool is_void(const struct base_table *table, const struct base_mutation *m, bool older)
 {
-    return !table || (older && repli_is_truncated(table, m));
+    return !table || (older && !table->truncated_epoch && repli_is_truncated(table, m));
 }
 
 /* Look at all of it. False: it is to be refused, out says how. */
@@ -207,7 +208,8 @@ static void submit(struct repl *repl, struct repl_inbound *in, struct base_slice
     if (rc == BASE_OK && looked->skipped)
         rc = keep_known(repl, body, in->message.epoch < repl_epoch(repl), &op->own);
     else if (rc == BASE_OK && head)
-        rc = repli_batchlog_record(repl, head, looked->count, body, &op->own, &op->kept);
+        rc = repli_batchlog_record(repl, head, in->message.epoch, looked->count, body, &op->own,
+                                   &op->kept);
     if (op && op->own.len)
         body = base_buf_view(&op->own);
     if (rc != BASE_OK) {
@@ -223,6 +225,7 @@ static void submit(struct repl *repl, struct repl_inbound *in, struct base_slice
     op->store_op.kind = REPL_STORE_WRITE;
     op->store_op.done = stored;
     op->store_op.group = body;
+    op->store_op.accepted_epoch = in->message.epoch;
     op->store_op.mutation_count = looked->count + (op->kept != NULL);
     op->store_op.durability = looked->durable || op->kept ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
     op->store_op.timeout_ns = in->deadline_ns - repli_now(repl);

@@ -220,6 +220,8 @@ static void page_written(struct repl_write *write)
 static void page_read(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
+    if (b->store_op.rc == BASE_OK)
+        b->store_op.rc = repli_stamp(repl, &b->out, b->cmd.epoch);
     if (b->store_op.rc != BASE_OK || b->writer.count == 0) {
         page_over(repl, b->store_op.rc == BASE_OK);
         return;

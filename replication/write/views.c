@@ -243,6 +243,7 @@ static enum repl_answer submit_group(struct repl *repl, struct view_write *w,
     store_op_init(w, REPL_STORE_WRITE);
     w->store_op.views_known = true;
     w->store_op.group = group;
+    w->store_op.accepted_epoch = outer->accepted_epoch;
     w->store_op.mutation_count = outer->mutation_count + (w->kept != NULL) + w->ours;
     w->store_op.durability = outer->durability;
     w->store_op.timeout_ns = outer->timeout_ns;
@@ -254,7 +255,9 @@ static enum repl_answer write_all(struct repl *repl, struct view_write *w)
     w->writing = true;
     if (w->updates.count == 0)
         return submit_group(repl, w, w->outer->group);
-    int rc = base_buf_reserve(&w->group, w->outer->group.len + 2 * w->updates_bytes.len +
+    int rc = repli_stamp(repl, &w->updates_bytes, w->outer->accepted_epoch);
+    if (rc == BASE_OK)
+        rc = base_buf_reserve(&w->group, w->outer->group.len + 2 * w->updates_bytes.len +
                                              REPLI_BATCH_RECORD_ROOM);
     if (rc == BASE_OK)
         rc = put_record(repl, w);

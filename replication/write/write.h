@@ -30,11 +30,12 @@ void repli_hints_on_epoch(struct repl *repl);
 void repli_hints_on_alive(struct repl *repl, struct base_uuid host_id);
 /* May a hint be made for this member now (enabled, within the window, room left)? */
 bool repli_hints_wanted(const struct repl *repl, size_t member);
-/* Keep mutations for a host. Copies. `done` (may be NULL) when it is in the commit log (rc OK) or
- * not; it may be called before this returns. A guest's goes to a live member. */
-void repli_hint_put(struct repl *repl, struct base_uuid host_id, struct base_slice mutations,
-                    size_t mutation_count, void (*done)(struct repl *repl, void *ctx, int rc),
-                    void *ctx);
+/* Keep mutations for a host, which were accepted under `epoch`. Copies. `done` (may be NULL) when
+ * it is in the commit log (rc OK) or not; it may be called before this returns. A guest's goes to a
+ * live member. */
+void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                    struct base_slice mutations, size_t mutation_count,
+                    void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
 void repli_hints_get(const struct repl *repl, struct base_uuid host_id, uint64_t *bytes,
                      uint64_t *count);
 

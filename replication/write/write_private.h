@@ -162,7 +162,8 @@ int repli_write_failure(const struct repli_unit *unit);
 /* The first unit that some replica neither has nor will get by a hint; NULL: there is none. */
 const struct repli_unit *repli_write_unsettled(const struct repli_write_op *op);
 
-/* Is all that it writes as old as the table's last TRUNCATE? */
+/* Returns whether a deferred mutation was accepted before the table's last TRUNCATE. The store
+ * would discard a stamped one anyway; it cannot recognize one from an older version. */
 bool repli_is_truncated(const struct base_table *table, const struct base_mutation *m);
 /* The next of `in`'s mutations that may still be written now_s, made at created_us, as bytes in
  * *out: its table is neither dropped nor truncated since, and it is not older than its gc_grace
@@ -269,8 +270,9 @@ enum repli_kept_state repli_batchlog_find(const struct repl *repl,
 /* Append to `group` the batch's record (one mutation), and then its mutations: one group of the
  * log, REPL_DURABLE_LOG. How the store answered must be told by _written. OVERLOADED, NOMEM. */
 BASE_MUST int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
-                                    size_t mutation_count, struct base_slice mutations,
-                                    struct base_buf *group, struct repli_kept **out);
+                                    uint64_t accepted_epoch, size_t mutation_count,
+                                    struct base_slice mutations, struct base_buf *group,
+                                    struct repli_kept **out);
 void repli_batchlog_written(struct repl *repl, struct repli_kept *kept, int rc);
 #define REPLI_BATCH_RECORD_ROOM 192u /* of a record, besides the batch's bytes */
 /* All its mutations were written here in the record's group, and need not be written again while

@@ -29,6 +29,7 @@ caught local_serial 1 40
 caught counted_twice 1 10
 caught view_update 1 20
 caught half_commit 1 10
+caught truncate 1 20
 caught old_epoch 1 200
 caught pending 1 40
 caught read_early 1 20

@@ -176,6 +176,9 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
     struct ring_state *ring = NULL;
     base_arena_init(&arena);
     int rc = base_change_decode(&arena, entry, &change, &err);
+    repl_change_set_features(&change, log->ring);
+    if (epoch > load->model.epoch)
+        load->model.epoch = epoch;
     if (rc == BASE_OK)
         rc = base_schema_apply(log->schema, &change, &schema, &err);
     if (rc == BASE_OK && change.kind == BASE_CHANGE_TOPOLOGY) {
@@ -568,7 +571,9 @@ static bool draw_table_change(struct cl_client *c, const struct base_keyspace *k
         load->creates++;
         return true;
     }
-    if (rng_chance(rng_of(c), 50)) { /* only the comment changes, and maybe an index */
+    const bool truncates = load->options.truncates && rng_chance(rng_of(c), 80);
+    if (!truncates &&
+        rng_chance(rng_of(c), 50)) { /* only the comment changes, and maybe an index */
         struct base_table *altered = cluster_must(base_arena_zalloc(&c->arena, sizeof *altered));
         char comment[32];
         snprintf(comment, sizeof comment, "change %" PRIu64, ++load->next_value);
@@ -584,7 +589,7 @@ static bool draw_table_change(struct cl_client *c, const struct base_keyspace *k
     }
     c->body.table_id = table->id;
     struct cm_table *t = cm_table_find(&load->model, table->id);
-    if (rng_chance(rng_of(c), 25)) {
+    if (!truncates && rng_chance(rng_of(c), 25)) {
         c->body.kind = BASE_CHANGE_TABLE_DROP;
         load->drops++;
         return true;
@@ -593,9 +598,11 @@ static bool draw_table_change(struct cl_client *c, const struct base_keyspace *k
         return false;
     c->body.kind = BASE_CHANGE_TABLE_TRUNCATE;
     c->body.time_us = cluster_node_timestamp(c->node);
+    if (c->body.time_us <= table->truncated_us)
+        c->body.time_us = table->truncated_us + 1;
     c->op = cm_begin(&load->model, "truncation");
-    t->truncations[t->truncation_count] = c->op;
-    t->truncation_us[t->truncation_count++] = c->body.time_us;
+    c->op->epoch = c->schema->epoch;
+    t->truncations[t->truncation_count++] = c->op;
     load->truncations++;
     return true;
 }

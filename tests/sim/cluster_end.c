@@ -208,20 +208,14 @@ static void put_items(struct base_source *source, struct base_buf *out)
 static void contents(struct cluster_node *node, const struct cm_table *t, unsigned partition,
                      int64_t now_s, struct base_buf *out)
 {
-    /* What is as old as the table's TRUNCATE is no content: the store puts a deletion under a
-     * partition whose files may have data from before it, and shows an old range deletion that came
-     * late. Nor are deletions that may be forgotten: one replica has, another will. */
-    const struct base_table *table = base_schema_table_by_id(repl_schema(node->repl), t->id);
+    /* Deletions that may be forgotten are no content: one replica has, another will. */
     const struct cl_load *load = node->world->ctx;
-    bool forgets = load->options.gc_grace_s > 0,
-         truncated = table && table->truncated_us != INT64_MIN;
+    bool forgets = load->options.gc_grace_s > 0;
     struct base_merge_options options = {
         .keep_tombstones = true,
         .purge = {.now_s = now_s,
-                  .gc_before_s = truncated || forgets ? INT64_MAX : INT64_MIN,
-                  .purgeable_ts = forgets     ? INT64_MAX
-                                  : truncated ? table->truncated_us + 1
-                                              : INT64_MIN}};
+                  .gc_before_s = forgets ? INT64_MAX : INT64_MIN,
+                  .purgeable_ts = forgets ? INT64_MAX : INT64_MIN}};
     struct base_read cmd = BASE_READ_INIT;
     struct base_source *stored, *source;
     struct base_partition head;

@@ -569,6 +569,7 @@ static void start_write(struct cl_client *c, const char *what)
     bool logged = what[0] == 'l', unlogged = what[0] == 'u', if_absent = what[0] == 'i';
     c->op = cm_begin(&load->model, what);
     c->op->node = c->node->index;
+    c->op->epoch = repl_epoch(c->node->repl);
     c->op->generation = c->node->generation;
     c->op->duty_ns = load->w->now_ns + load->duty_ns;
     c->op->abandoned = c->node->guest;

@@ -45,6 +45,7 @@ struct cl_options {
     unsigned keyspaces, tables;    /* tables: of each keyspace, at the start */
     unsigned rf[CL_KEYSPACES_MAX]; /* in one data centre */
     bool alters;                   /* keyspaces get other factors, up to that one */
+    bool truncates;                /* most changes of a table are TRUNCATE */
     bool leaves_out;               /* a member, and what it alone has */
     bool per_dc[CL_KEYSPACES_MAX]; /* NetworkTopologyStrategy */
     /* shares of a hundred; the rest are plain writes of one partition */

@@ -4,7 +4,10 @@
  * read must meet, the greatest is the least that the read may show. It may show any greater one
  * that was not refused. Nothing (absent) is right where the least is a deletion or has expired (by
  * anybody's clock: an earlier read may have made it a tombstone), or where such a one that is
- * greater may be there. */
+ * greater may be there.
+ *
+ * TRUNCATE goes by epochs, not by timestamps. A write whose coordinator did not know of a TRUNCATE
+ * may be gone. A write that ended before the TRUNCATE was in any log must be gone. */
 #include "tests/sim/cluster_model.h"
 
 #include <inttypes.h>
@@ -169,6 +172,7 @@ void cm_end(struct cm_model *m, struct cm_op *op, enum cm_outcome outcome, int r
     op->outcome = outcome;
     op->rc = rc;
     op->end = ++m->tick;
+    op->end_epoch = m->epoch;
     m->acked += outcome == CM_ACKED;
     m->unknown += outcome == CM_UNKNOWN;
     m->refused += outcome == CM_REFUSED;
@@ -257,6 +261,21 @@ static bool is_open(const struct cm_write *w, unsigned atom)
     return w->ts_open && w->op->outcome != CM_REFUSED && effect_of(w, atom).any;
 }
 
+static bool may_be_truncated(const struct cm_table *t, const struct cm_op *op)
+{
+    for (size_t i = 0; i < t->truncation_count; i++)
+        if (t->truncations[i]->outcome != CM_REFUSED && op->epoch <= t->truncations[i]->epoch)
+            return true;
+    return false;
+}
+
+/* A conditional write that timed out may be evaluated at any later time. */
+static bool must_be_truncated(const struct cm_op *op, const struct cm_read *read)
+{
+    return op->end && op->end_epoch < read->truncated_epoch &&
+           (!op->if_absent || op->outcome == CM_ACKED);
+}
+
 /* Each value is written once: whoever shows one tells with which timestamp it was written. */
 static void learn_timestamps(struct cm_table *t, unsigned partition, const struct cm_view *view)
 {
@@ -286,7 +305,8 @@ struct judge {
 static void raise_least(struct judge *j, const struct effect *e, const struct cm_write *by,
                         const char *why)
 {
-    if (e->any && (!j->least.any || compare(e, &j->least) > 0)) {
+    if (e->any && !may_be_truncated(j->table, by->op) &&
+        (!j->least.any || compare(e, &j->least) > 0)) {
         j->least = *e;
         j->least_by = by;
         j->least_why = why;
@@ -332,9 +352,6 @@ static void find_least(struct judge *j)
             cm_meet(&j->table->replication, &s->strength, &j->read->strength))
             raise_least(j, &e, s->write, "seen before");
     }
-    if (j->read->truncated_us != INT64_MIN)
-        raise_least(j, &(struct effect){.any = true, .deletion = true, .ts = j->read->truncated_us},
-                    NULL, "truncated");
 }
 
 static bool complain(const struct judge *j, char complaint[512], const char *what,
@@ -352,8 +369,7 @@ static bool complain(const struct judge *j, char complaint[512], const char *wha
                  "%s %" PRIu64 " at %" PRId64 " (%s) by operation %" PRIu64 " (%s: %" PRIu64
                  ", %" PRIu64 ")",
                  j->least.deletion ? "deletion" : "value", j->least.value, j->least.ts,
-                 j->least_why, by ? by->op->number : 0, by ? by->op->what : "truncation",
-                 by ? by->value[0] : 0, by ? by->value[1] : 0);
+                 j->least_why, by->op->number, by->op->what, by->value[0], by->value[1]);
     snprintf(complaint, 512, "%s.%s partition %u %s %u %s: %s: seen %s, at least %s",
              j->table->keyspace, j->table->name, j->partition, j->atom ? "row" : "static", row,
              j->atom ? names[(j->atom - 1) % 3] : "", what, seen, least);
@@ -368,13 +384,9 @@ static bool may_be_gone(const struct judge *j)
     for (const struct cm_write *w = j->table->partitions[j->partition].writes; w; w = w->next) {
         struct effect e = effect_of(w, j->atom);
         if (e.any && w->op->outcome != CM_REFUSED && is_gone(&e, j->model->latest_s) &&
-            compare(&e, &j->least) > 0)
+            compare(&e, &j->least) > 0 && !must_be_truncated(w->op, j->read))
             return true;
     }
-    for (size_t i = 0; i < j->table->truncation_count; i++)
-        if (j->table->truncations[i]->outcome != CM_REFUSED &&
-            j->table->truncation_us[i] >= j->least.ts)
-            return true;
     return false;
 }
 
@@ -406,7 +418,7 @@ static bool check_atom(struct cm_model *m, struct judge *j, const struct cm_obse
         if (!one.any || one.deletion || one.ts != o->ts || one.value != o->value ||
             one.ttl != o->ttl)
             continue;
-        if (found && found->op->outcome != CM_REFUSED)
+        if (found && found->op->outcome != CM_REFUSED && !must_be_truncated(found->op, j->read))
             continue;
         found = w;
         e = one;
@@ -421,6 +433,8 @@ static bool check_atom(struct cm_model *m, struct judge *j, const struct cm_obse
                  base_err_words(found->op->rc));
         return complain(j, complaint, what, o);
     }
+    if (must_be_truncated(found->op, j->read))
+        return complain(j, complaint, "it survived a TRUNCATE", o);
     if (is_gone(&e, j->read->now_s))
         return complain(j, complaint, "it has expired", o);
     if (j->least.any && compare(&e, &j->least) < 0)
@@ -438,7 +452,7 @@ static int tells(const struct cm_table *t, unsigned partition, unsigned atom,
                  const struct cm_write *own, const struct cm_observed *o, int64_t now_s)
 {
     struct effect e = effect_of(own, atom);
-    if (!e.any || !o->covered || is_gone(&e, now_s))
+    if (!e.any || !o->covered || is_gone(&e, now_s) || may_be_truncated(t, own->op))
         return 0;
     for (const struct cm_write *w = t->partitions[partition].writes; w; w = w->next) {
         struct effect other = effect_of(w, atom);
@@ -446,9 +460,6 @@ static int tells(const struct cm_table *t, unsigned partition, unsigned atom,
             (is_open(w, atom) || compare(&other, &e) >= 0))
             return 0;
     }
-    for (size_t i = 0; i < t->truncation_count; i++)
-        if (t->truncations[i]->outcome != CM_REFUSED && t->truncation_us[i] >= e.ts)
-            return 0;
     return o->present && o->ts == e.ts && o->value == e.value && o->ttl == e.ttl ? 1 : -1;
 }
 
@@ -528,8 +539,5 @@ bool cm_must_show(const struct cm_model *m, const struct cm_table *t, unsigned p
             (is_open(w, atom) || compare(&e, &j.least) > 0))
             return false;
     }
-    for (size_t i = 0; i < t->truncation_count; i++)
-        if (t->truncations[i]->outcome != CM_REFUSED && t->truncation_us[i] >= j.least.ts)
-            return false;
     return true;
 }

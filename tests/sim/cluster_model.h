@@ -59,6 +59,8 @@ enum cm_outcome { CM_PENDING, CM_ACKED, CM_UNKNOWN, CM_REFUSED };
 struct cm_op { /* one request: one or more mutations */
     struct cm_op *next;
     uint64_t number, begin, end; /* ticks; end 0: not over */
+    /* The coordinator's epoch at the beginning, and the newest epoch of any node at the end. */
+    uint64_t epoch, end_epoch;
     enum cm_outcome outcome;
     struct cm_strength strength;
     bool logged; /* all of it or nothing, in the end */
@@ -108,8 +110,7 @@ struct cm_table {
     bool odd_data; /* struct cl_options */
     size_t odd_key_len;
     struct cm_partition partitions[CM_PARTITIONS_MAX];
-    struct cm_op *truncations[16]; /* asked for, with their times */
-    int64_t truncation_us[16];
+    struct cm_op *truncations[16]; /* requested; each lands right after its epoch, or never */
     size_t truncation_count;
     unsigned lost[CM_PARTITIONS_MAX]; /* of its replicas before the new group: went with others */
 };
@@ -126,7 +127,8 @@ struct cm_model {
      * if more replicas acknowledged it than went with them, and for sure only when all replicas
      * were compared since. */
     uint64_t group_tick;
-    bool compared; /* then each replica has what any of them acknowledged */
+    uint64_t epoch; /* the newest that any node has reached */
+    bool compared;  /* then each replica has what any of them acknowledged */
     uint64_t tick, op_count, acked, unknown, refused, atoms_checked, reads_checked, seen_values;
 };
 void cm_init(struct cm_model *m);
@@ -152,7 +154,7 @@ struct cm_read {
     uint64_t begin; /* tick */
     struct cm_strength strength;
     int64_t now_s;
-    int64_t truncated_us; /* of the snapshot that it was made with */
+    uint64_t truncated_epoch; /* of the snapshot that it was made with */
     /* not a read: one replica's store; nothing is concluded from it for later reads */
     bool look;
     bool given_up; /* by one without whom the others have gone on: it need not know of them */

@@ -3,8 +3,7 @@
  * carried out at one moment and answered at a later one.
  *
  * A change of the log reaches the store as in node/: a table that is made is opened first, then the
- * entry is appended, then tables are altered, truncated (by what the description says of its time)
- * and dropped. */
+ * entry is appended, then tables are altered, truncated and dropped. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -46,7 +45,6 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
     if (table) {
         desc.gone = table->gone;
         desc.gone_count = table->dropped_count;
-        desc.truncated_us = table->truncated_us;
         desc.keep_deletions = true;
         desc.keep_expired_cells = table->view || table->view_count;
         int rc = base_indexer_new(table, &desc.indexer, err);
@@ -56,6 +54,8 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
     place = lsm_table_find(node->store, id);
     int rc = place ? lsm_table_alter(place, &desc, err)
                    : lsm_table_open(node->store, &desc, &place, err);
+    if (rc == BASE_OK && table && node->world->options.canary != CLUSTER_CANARY_TRUNCATE)
+        lsm_table_set_truncated_epoch(place, table->truncated_epoch);
     base_indexer_release(desc.indexer);
     return rc;
 }
@@ -73,6 +73,37 @@ static int table_drop(struct cluster_node *node, struct base_uuid id, struct bas
 {
     struct lsm_table *place = lsm_table_find(node->store, id);
     return place ? lsm_table_drop(node->store, place, err) : BASE_OK;
+}
+
+/* Removes the data of every table whose last TRUNCATE the catalog does not list as completed. A
+ * crash between the log entry and this step is repaired at the next start. */
+static int complete_truncations(struct cluster_node *node, const struct base_schema *schema,
+                                struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; node->fs && rc == BASE_OK && i < schema->table_count; i++) {
+        const struct base_table *table = schema->tables_by_id[i];
+        int64_t completed_us = INT64_MIN;
+        char key[37];
+        if (table->truncated_us == INT64_MIN)
+            continue;
+        base_uuid_print(table->id, key);
+        rc = cat_local_get_i64(node->catalog, key, &completed_us, NULL);
+        if (rc == BASE_OK && completed_us == table->truncated_us)
+            continue;
+        rc = lsm_table_truncate(lsm_table_find(node->store, table->id), err);
+        if (rc == BASE_OK)
+            rc = cat_local_put_i64(node->catalog, key, table->truncated_us, err);
+    }
+    return rc;
+}
+
+static int truncate_tables(struct cluster_node *node, const struct base_schema *before,
+                           const struct base_schema *after, struct base_err *err)
+{
+    if (node->fs && node->world->options.canary != CLUSTER_CANARY_TRUNCATE)
+        nodei_refuse_truncated_writes(node->store, before, after);
+    return complete_truncations(node, after, err);
 }
 
 int cluster_store_open(struct cluster_node *node, const struct base_schema *schema,
@@ -102,6 +133,8 @@ int cluster_store_open(struct cluster_node *node, const struct base_schema *sche
         rc = user_table_open(node, schema->tables_by_id[i], err);
     if (rc == BASE_OK)
         rc = lsm_replay(node->store, err);
+    if (rc == BASE_OK)
+        rc = complete_truncations(node, schema, err);
     if (rc == BASE_OK && node->world->options.canary == CLUSTER_CANARY_NOT_ACCEPTED)
         rc = lsm_table_truncate(lsm_table_find(node->store, repl_paxos_table_id), err);
     return rc;
@@ -220,8 +253,8 @@ static int store_write(struct cluster_node *node, struct repl_store_op *op)
         group = base_slice(group.data + record_len(op), group.len - record_len(op));
         count--;
     }
-    return lsm_write(node->store, group, count, (enum lsm_durability)op->durability, op->timeout_ns,
-                     &op->err);
+    return lsm_write_at(node->store, op->accepted_epoch, group, count,
+                        (enum lsm_durability)op->durability, op->timeout_ns, &op->err);
 }
 
 /* A canary's stream: one row in four is left out, the same ones everywhere. */
@@ -268,7 +301,11 @@ static int store_read(struct cluster_node *node, struct repl_store_op *op)
     struct lacking lacking = {{&lacking_ops}, source, {0}};
     if (op->cmd->filter_count && node->world->options.canary == CLUSTER_CANARY_INDEX)
         source = &lacking.source;
-    rc = op->consume(op, source, &op->err);
+    if (node->fs && op->accepted_epoch)
+        rc = lsm_table_check_epoch(lsm_table_find(node->store, op->cmd->table_id),
+                                   op->accepted_epoch, &op->err);
+    if (rc == BASE_OK)
+        rc = op->consume(op, source, &op->err);
     source->ops->close(source);
     return rc;
 }
@@ -435,6 +472,8 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
     if (rc == BASE_OK)
         rc = follow(node, op, &op->err);
     if (rc == BASE_OK)
+        rc = truncate_tables(node, before, op->schema_after, &op->err);
+    if (rc == BASE_OK)
         rc = drop_dropped(node, op, before, &op->err);
     if (rc == BASE_OK)
         rc = cluster_follow_ring(node, op->schema_after, op->ring_before, op->ring_after, &op->err);
@@ -477,6 +516,8 @@ static int meta_install(struct cluster_node *node, struct repl_meta_op *op)
         rc = install_in_catalog(node, op);
     for (size_t i = 0; node->fs && rc == BASE_OK && i < after->table_count; i++)
         rc = user_table_open(node, after->tables_by_id[i], &op->err);
+    if (rc == BASE_OK)
+        rc = truncate_tables(node, before, op->schema_after, &op->err);
     if (rc == BASE_OK)
         rc = drop_dropped(node, op, before, &op->err);
     if (rc == BASE_OK)

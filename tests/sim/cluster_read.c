@@ -193,7 +193,7 @@ static void start(struct cl_client *c, bool ranges, int consistency)
         .begin = ++load->model.tick,
         .strength = cm_strength_of(&c->of->replication, consistency, cl_node_dc(c->node)),
         .now_s = c->cmd.now_s,
-        .truncated_us = c->table->truncated_us,
+        .truncated_epoch = c->table->truncated_epoch,
     };
     c->read = (struct repl_read){
         .cmd = &c->cmd,
@@ -660,11 +660,13 @@ void cl_look(struct cl_client *c, struct cluster_node *node, unsigned partition)
     c->whole = true;
     c->one_partition = (int)partition;
     c->read = (struct repl_read){.more = false};
-    c->judged = (struct cm_read){.begin = ++load->model.tick,
-                                 .strength = cm_strength_of(&c->of->replication, BASE_CL_ALL, 0),
-                                 .now_s = c->cmd.now_s,
-                                 .truncated_us = INT64_MIN,
-                                 .look = true};
+    c->judged = (struct cm_read){
+        .begin = ++load->model.tick,
+        .strength = cm_strength_of(&c->of->replication, BASE_CL_ALL, 0),
+        .now_s = c->cmd.now_s,
+        .truncated_epoch =
+            base_schema_table_by_id(repl_schema(node->repl), c->of->id)->truncated_epoch,
+        .look = true};
     if (cluster_store_read(node, &c->cmd, &stored, &err) != BASE_OK)
         cluster_fail(load->w, "%s: its own table cannot be read: %s", node->address, err.text);
     see_stream(c, stored);

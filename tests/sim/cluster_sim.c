@@ -284,6 +284,16 @@ static void draw_alters(struct run *r, const struct settings *s, uint64_t seed)
     r->load.changes = r->load.changes > 3 ? r->load.changes : 3;
 }
 
+/* TRUNCATE races with the writers in the background. Drawn apart, too. */
+static void draw_truncations(struct run *r, const struct settings *s, uint64_t seed)
+{
+    struct rng rng = rng_seeded(seed ^ 0x7472756e63);
+    r->load.truncates = s->canary ? s->canary == CLUSTER_CANARY_TRUNCATE
+                                  : !is_regression(seed) && !r->prompt && rng_one_in(&rng, 4);
+    if (r->load.truncates && r->load.changes < 4)
+        r->load.changes = 4;
+}
+
 /* Replicas are compared all the time; else never, for that would mend what others have to. */
 static void draw_repairs(struct run *r, const struct settings *s, uint64_t seed)
 {
@@ -483,6 +493,7 @@ static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
     draw_operators(r, s, seed);
     draw_repairs(r, s, seed);
     draw_alters(r, s, seed);
+    draw_truncations(r, s, seed);
     draw_scene(r, s, seed);
     r->load.decided = r->scene == SCENE_NONE && !s->canary && !is_regression(seed);
     /* Without hints a batch that nobody was told of is mended by repairs alone; and who has a part

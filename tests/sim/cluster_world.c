@@ -23,10 +23,10 @@
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",      "early_ack", "no_promise",   "no_repair",     "hints_dropped",  "tombstone",
-    "batchlog",  "index",     "silence",      "one_partition", "repaired_early", "not_accepted",
-    "purge",     "void",      "local_serial", "counted_twice", "view_update",    "half_commit",
-    "old_epoch", "pending",   "read_early",
+    "none",     "early_ack", "no_promise",   "no_repair",     "hints_dropped",  "tombstone",
+    "batchlog", "index",     "silence",      "one_partition", "repaired_early", "not_accepted",
+    "purge",    "void",      "local_serial", "counted_twice", "view_update",    "half_commit",
+    "truncate", "old_epoch", "pending",      "read_early",
 };
 
 void *cluster_must(void *p)
@@ -673,6 +673,8 @@ void cluster_world_change(struct cluster_world *w, const struct base_change *cha
     own.expected_epoch = schema ? schema->epoch : 0;
     if (rc == BASE_OK)
         rc = base_change_encode(&own, &entry);
+    if (rc == BASE_OK)
+        repl_change_set_features(&own, ring);
     if (rc == BASE_OK)
         rc = base_schema_apply(schema, &own, &schema_after, &err);
     struct base_arena arena;

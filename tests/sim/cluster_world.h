@@ -90,6 +90,7 @@ enum cluster_canary {
     CLUSTER_CANARY_COUNTED_TWICE,  /* a counter increment is sent twice */
     CLUSTER_CANARY_VIEW_UPDATE,    /* replicas of a view acknowledge updates without storing them */
     CLUSTER_CANARY_HALF_COMMIT,    /* a transaction writes only one of its two tables */
+    CLUSTER_CANARY_TRUNCATE,       /* the store accepts writes from before a TRUNCATE */
     /* of ranges on their way: these three last */
     CLUSTER_CANARY_OLD_EPOCH,  /* what was planned for the owners before is let in */
     CLUSTER_CANARY_PENDING,    /* who is still copying acknowledges writes and does not do them */

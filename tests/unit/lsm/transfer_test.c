@@ -86,8 +86,8 @@ START_TEST(test_a_range_arrives)
     ck_ok(lsm_import_open(b.s.store, STORE_T1, tokens, 1, &import, &b.s.err), b.s.err);
     ck_ok(carry(&a, export, &b, import, &b.s.err), b.s.err);
     ck_assert_uint_eq(store_count(&b, b.table), 1);
-    ck_ok(lsm_import_commit(b.s.store, import, &b.s.err), b.s.err);
-    ck_fails(lsm_import_commit(b.s.store, import, &b.s.err), BASE_E_NOTFOUND, b.s.err);
+    ck_ok(lsm_import_commit(b.s.store, import, 0, &b.s.err), b.s.err);
+    ck_fails(lsm_import_commit(b.s.store, import, 0, &b.s.err), BASE_E_NOTFOUND, b.s.err);
     lsm_export_close(a.s.store, export);
     struct base_buf none;
     base_buf_init(&none, 100);
@@ -129,7 +129,7 @@ static bool cut_round(uint64_t cut, struct store_tables *a)
     if (rc == BASE_OK)
         rc = carry(a, export, &b, import, &b.s.err);
     if (rc == BASE_OK)
-        rc = lsm_import_commit(b.s.store, import, &b.s.err);
+        rc = lsm_import_commit(b.s.store, import, 0, &b.s.err);
     lsm_export_close(a->s.store, export);
     bool off = sim_fs_is_off(b.s.fs);
     store_tables_die(&b, true);
@@ -173,8 +173,8 @@ START_TEST(test_disk_fails)
         ck_ok(lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err), b.s.err);
         int rc = carry(&a, export, &b, import, &b.s.err);
         if (rc == BASE_OK) {
-            rc = lsm_import_commit(b.s.store, import, &b.s.err);
-            if (rc != BASE_OK && lsm_import_commit(b.s.store, import, &b.s.err) == BASE_OK)
+            rc = lsm_import_commit(b.s.store, import, 0, &b.s.err);
+            if (rc != BASE_OK && lsm_import_commit(b.s.store, import, 0, &b.s.err) == BASE_OK)
                 ck_assert_uint_eq(store_count(&b, b.table), store_count(&a, a.table));
         }
         hit = rc != BASE_OK;
@@ -208,13 +208,13 @@ START_TEST(test_truncated_and_dropped)
     desc.truncated_us = 15;
     ck_ok(lsm_table_alter(b.table, &desc, &b.s.err), b.s.err);
     ck_ok(lsm_table_truncate(b.table, &b.s.err), b.s.err);
-    ck_ok(lsm_import_commit(b.s.store, import, &b.s.err), b.s.err);
+    ck_ok(lsm_import_commit(b.s.store, import, 0, &b.s.err), b.s.err);
     ck_assert_uint_eq(store_count(&b, b.table), 0);
     ck_ok(lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err), b.s.err);
     ck_ok(carry(&a, export, &b, import, &b.s.err), b.s.err);
     ck_ok(lsm_table_drop(a.s.store, a.table, &a.s.err), a.s.err);
     ck_ok(lsm_table_drop(b.s.store, b.table, &b.s.err), b.s.err);
-    ck_fails(lsm_import_commit(b.s.store, import, &b.s.err), BASE_E_NOTFOUND, b.s.err);
+    ck_fails(lsm_import_commit(b.s.store, import, 0, &b.s.err), BASE_E_NOTFOUND, b.s.err);
     /* the exporter's is still read */
     struct base_buf piece, next;
     base_buf_init(&piece, 1 << 24);

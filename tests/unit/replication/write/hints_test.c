@@ -179,28 +179,34 @@ START_TEST(truncated_and_dropped)
 }
 END_TEST
 
-/* What is written with a later timestamp than the truncation's stays, although the hint was kept at
- * an earlier time by its keeper's clock (found by tests/sim/cluster_sim). */
-START_TEST(truncated_by_another_clock)
+static void put_at(int k, int64_t ts)
 {
     struct wt_write t;
-    begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
-    sim_clock_jump_wall(&w.nodes[1].clock, 10000000);
     wt_write_init(&t, BASE_CL_QUORUM);
-    wt_add(&t, 1, 0, 1, "x", 0);
+    wt_add(&t, 0, k, 1, "x", ts);
     wt_begin(&t, 0);
     ck_assert_int_eq(wt_finish(&t), BASE_OK);
     wt_write_fini(&t);
+}
+
+/* A TRUNCATE removes the hints of earlier writes and keeps those of later ones, whatever their
+ * timestamps are. */
+START_TEST(truncation_ignores_timestamps)
+{
+    begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
+    put_at(0, cluster_node_timestamp(&w.nodes[0]) + 3600000000);
     struct base_change change = {.kind = BASE_CHANGE_TABLE_TRUNCATE,
                                  .keyspace = wt_table->keyspace,
                                  .name = wt_table->name,
                                  .table_id = wt_table->id,
-                                 .time_us = cluster_node_timestamp(&w.nodes[0]) + 5000000};
+                                 .time_us = cluster_node_timestamp(&w.nodes[0])};
     wt_change(0, &change);
+    put_at(1, 1);
     wt_start(2);
     wt_settle();
     cluster_run(&w, 10 * CLUSTER_S);
-    ck_assert_int_eq(count_rows(2, 0, 1), 1);
+    ck_assert_str_eq(wt_get(2, 0, 1), "");
+    ck_assert_str_eq(wt_get(2, 1, 1), "x");
     wt_end();
 }
 END_TEST
@@ -615,7 +621,7 @@ int main(void)
     tcase_add_loop_test(tcase, any_by_a_hint, 0, 2);
     tcase_add_test(tcase, expiry);
     tcase_add_loop_test(tcase, truncated_and_dropped, 0, 2);
-    tcase_add_test(tcase, truncated_by_another_clock);
+    tcase_add_test(tcase, truncation_ignores_timestamps);
     tcase_add_test(tcase, deletion_fails_for_a_while);
     tcase_add_loop_test(tcase, paused_resumed_truncated, 0, 2);
     tcase_add_loop_test(tcase, crashes_on_the_way, 0, 4);
