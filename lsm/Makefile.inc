@@ -21,6 +21,8 @@ liblsm_la_SOURCES = \
 	lsm/core/visitors.h \
 	lsm/disk_full.c \
 	lsm/export.c \
+	lsm/fence.c \
+	lsm/fence.h \
 	lsm/flush.c \
 	lsm/import.c \
 	lsm/index/build.c \
@@ -48,6 +50,7 @@ liblsm_la_SOURCES = \
 	lsm/read_cached.c \
 	lsm/read_private.h \
 	lsm/repaired.c \
+	lsm/scrub.c \
 	lsm/sstable/block.c \
 	lsm/sstable/block.h \
 	lsm/sstable/block_build.c \
@@ -64,6 +67,8 @@ liblsm_la_SOURCES = \
 	lsm/sstable/runs.h \
 	lsm/sstable/runs_in.c \
 	lsm/sstable/runs_out.c \
+	lsm/sstable/salvage.c \
+	lsm/sstable/salvage.h \
 	lsm/sstable/sink.h \
 	lsm/sstable/source.c \
 	lsm/sstable/sstable.h \

@@ -5,6 +5,9 @@
  * asked for each partition as it is then (overlap_ts), so that a tombstone goes only when no older
  * data can be anywhere.
  *
+ * A corrupt SSTable is never merged with others. It is salvaged by a compaction of its own, which
+ * takes precedence, and whose edit also records the fences of what was lost (lsm/fence.h).
+ *
  * The crash argument: the result's file is named, and the inputs no longer, by one edit. Before it,
  * the result is a file that nobody names; after it the inputs are. A commit that fails may be
  * durable all the same: the result is kept and the edit tried again. */
@@ -15,6 +18,8 @@
 #include "base/log.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/index/index.h"
+#include "lsm/sstable/format.h"
+#include "lsm/sstable/salvage.h"
 
 /* More rows than this in a memtable's partition are not looked at for their timestamps. */
 enum { OVERLAP_ROWS_MAX = 10000 };
@@ -71,6 +76,10 @@ static bool is_input(const struct lsmi_compact *c, const struct lsm_sstable *sst
 static int64_t overlap_ts(void *ctx, struct base_slice pkey)
 {
     struct lsm_table *table = ctx;
+    int64_t token = base_token_get(pkey.data);
+    /* Older data may come back from a replica, or be in a block that a salvage has yet to find. */
+    if (table->compact.salvage || lsm_is_fenced(table->store, table->id, token, token))
+        return INT64_MIN;
     struct lsmi_view *view = lsmi_view_acquire(table);
     int64_t ts_min = INT64_MAX;
     for (size_t i = 0; i < view->memtable_count && ts_min > INT64_MIN; i++) {
@@ -88,6 +97,64 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
     }
     lsmi_view_release(view);
     return ts_min;
+}
+
+/* Salvage. */
+
+/* Returns an SSTable whose rewrite is due, or NULL. */
+static struct lsm_sstable *find_salvage(const struct lsmi_view *view)
+{
+    for (size_t i = 0; i < view->sstable_count; i++) {
+        enum lsmi_health health = lsmi_sstable_health(view->sstables[i]);
+        if (health == LSMI_SUSPECT || health == LSMI_DOOMED)
+            return view->sstables[i];
+    }
+    return NULL;
+}
+
+/* Records a loss, or abandons the salvage with INTERRUPTED if it may not lose anything. */
+static int record_loss(void *ctx, int64_t first, int64_t last, const struct base_err *cause,
+                       struct base_err *err)
+{
+    struct lsm_table *table = ctx;
+    struct lsmi_compact *c = &table->compact;
+    struct lsm_fence fence = {.table_id = table->id, .first = first, .last = last};
+    int suspect = LSMI_SUSPECT;
+    if (lsmi_fence_sstable(table, c->inputs[0], first, last, cause) != BASE_OK ||
+        lsmi_fences_add(table->store, &c->lost, fence) != BASE_OK)
+        return base_err_no_memory(err, "salvage");
+    if (atomic_compare_exchange_strong(&c->inputs[0]->health, &suspect, LSMI_LOSSY))
+        return base_err_set(err, BASE_E_INTERRUPTED, "%s", cause->text);
+    return BASE_OK;
+}
+
+static int open_salvage(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err)
+{
+    struct lsmi_compact *c = &table->compact;
+    c->inputs = malloc(sizeof *c->inputs);
+    c->salvage = calloc(1, sizeof *c->salvage);
+    if (!c->inputs || !c->salvage)
+        return base_err_no_memory(err, "salvage");
+    c->inputs[c->input_count++] = sst;
+    return lsmi_walk_init(c->salvage, sst, (struct lsmi_loss_sink){record_loss, table}, err);
+}
+
+/* Tests whether an ordinary compaction must be abandoned because of a corrupt SSTable. */
+static bool yields_to_salvage(struct lsm_table *table)
+{
+    struct lsmi_view *view = lsmi_view_acquire(table);
+    bool yields = !table->compact.salvage && find_salvage(view);
+    lsmi_view_release(view);
+    return yields;
+}
+
+/* Like lsmi_groups_get, but a corrupt SSTable is in no group. */
+static void get_groups(struct lsm_table *table, const struct lsmi_view *view, uint8_t *groups)
+{
+    lsmi_groups_get(table, view, groups);
+    for (size_t i = 0; i < view->sstable_count; i++)
+        if (lsmi_sstable_health(view->sstables[i]) != LSMI_SOUND)
+            groups[i] = UINT8_MAX;
 }
 
 /* Beginning. */
@@ -108,6 +175,11 @@ static void compact_reset(struct lsm_table *table)
     if (c->compaction)
         lsmi_compaction_close(c->compaction);
     c->compaction = NULL;
+    if (c->salvage)
+        lsmi_walk_fini(c->salvage);
+    free(c->salvage);
+    c->salvage = NULL;
+    lsmi_fences_fini(&c->lost);
     lsmi_index_build_close(c->index);
     c->index = NULL;
     if (c->sstable)
@@ -156,7 +228,7 @@ static int choose_sstables(struct lsm_table *table, const struct lsmi_view *view
     uint8_t *groups = malloc(n + 1);
     int rc = *chosen && infos && of && groups ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && desc->desc.compaction_enabled && n > 1) {
-        lsmi_groups_get(table, view, groups);
+        get_groups(table, view, groups);
         for (unsigned group = 0; group < LSMI_GROUP_COUNT && !*count; group++)
             *count =
                 choose_in_group(view, &desc->desc.compaction, groups, group, infos, of, *chosen);
@@ -175,7 +247,7 @@ static int pick_major(struct lsm_table *table)
     uint8_t *groups = malloc(n + 1);
     if (!groups)
         return BASE_E_NOMEM;
-    lsmi_groups_get(table, c->view, groups);
+    get_groups(table, c->view, groups);
     for (;; c->group++) {
         for (size_t i = 0; i < n; i++)
             if (groups[i] == c->group)
@@ -228,6 +300,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .out = lsmi_sstable_params(table, desc, path),
         .inputs = c->inputs,
         .input_count = c->input_count,
+        .salvage = c->salvage,
         .now_s = desc->keep_expired_cells ? now_s - desc->gc_grace_s : now_s,
         .gc_before_s = lsmi_gc_before(table, desc->gc_grace_s, now_s),
         .overlap_ts = overlap_ts,
@@ -244,7 +317,8 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
         c->size_in += info->file_size;
-        config.out.partition_count_hint += info->partition_count;
+        config.out.partition_count_hint += /* a stand-in has no count */
+            info->partition_count ? info->partition_count : info->file_size / 32;
         if (info->commitlog_from < config.out.commitlog_from)
             config.out.commitlog_from = info->commitlog_from;
         if (info->commitlog_upto > config.out.commitlog_upto)
@@ -271,6 +345,9 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
 static int compact_pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
+    int rc = lsmi_fences_save(table, err);
+    if (rc != BASE_OK)
+        return rc;
     c->view = lsmi_view_acquire(table);
     c->desc = lsmi_desc_acquire(table);
     c->owned = lsmi_owned_acquire(table); /* after the view: strays.c */
@@ -278,7 +355,8 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     if (!c->major && c->job.asked > c->job.done)
         c->major = c->job.asked;
     pthread_mutex_unlock(&table->lock);
-    int rc = pick(table, err);
+    struct lsm_sstable *corrupt = find_salvage(c->view);
+    rc = corrupt ? open_salvage(table, corrupt, err) : pick(table, err);
     if (rc == BASE_OK && c->input_count == 0)
         return BASE_OK;
     if (rc == BASE_OK)
@@ -313,11 +391,15 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
     struct lsmi_compact *c = &table->compact;
     bool done = false;
     struct lsm_sstable_info info;
-    if (!inputs_still_there(table)) { /* truncated or dropped */
+    if (!inputs_still_there(table) /* truncated or dropped */ || yields_to_salvage(table)) {
         compact_reset(table);
         return BASE_OK;
     }
     int rc = lsmi_compaction_step(c->compaction, LSMI_STEP_BYTES, &done, &info, err);
+    if (rc == BASE_E_INTERRUPTED || (rc == BASE_E_CORRUPT && yields_to_salvage(table))) {
+        compact_reset(table);
+        return BASE_OK;
+    }
     pthread_mutex_lock(&table->lock);
     c->job.fraction = rc == BASE_OK ? lsmi_compaction_fraction(c->compaction) : 0;
     pthread_mutex_unlock(&table->lock);
@@ -349,24 +431,27 @@ static struct lsmi_view *view_after(const struct lsmi_view *view, const struct l
     return next;
 }
 
-static int edit_make(struct lsm_table *table, struct base_buf *edit, uint64_t *added)
+static int edit_make(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                     struct base_buf *edit, uint64_t *added)
 {
     const struct lsmi_compact *c = &table->compact;
     int rc = BASE_OK;
     for (size_t i = 0; i < c->input_count && rc == BASE_OK; i++)
         rc = lsmi_edit_remove(edit, lsmi_sst_info(c->inputs[i])->id);
+    if (rc == BASE_OK && c->salvage)
+        rc = lsmi_fences_edit(table, salvaged, edit);
     if (rc == BASE_OK && c->sstable) {
-        struct lsmi_manifest_sstable entry = {
-            .id = c->id, .table_id = table->id, .file_size = lsmi_sst_info(c->sstable)->file_size};
-        rc = lsmi_edit_add(edit, &entry);
+        rc = lsmi_edit_add_file(edit, lsmi_sst_info(c->sstable));
         if (rc == BASE_OK)
             rc = lsmi_repaired_merge(table->store, c->inputs, c->input_count, c->id, edit, added);
     }
     return rc;
 }
 
-/* Under manifest_lock. *out: the view before, to be released. */
-static int commit_locked(struct lsm_table *table, struct lsmi_view **out, struct base_err *err)
+/* Under manifest_lock. `salvaged`: the fences after a salvage. *out: the view before, to be
+ * released. */
+static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
+                         struct lsmi_view **out, struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct lsmi_compact *c = &table->compact;
@@ -376,7 +461,7 @@ static int commit_locked(struct lsm_table *table, struct lsmi_view **out, struct
     if (lsmi_manifest_find(&store->manifest,
                            lsmi_sst_info(c->inputs[0])->id)) { /* else it is committed */
         uint64_t added = 0;
-        rc = edit_make(table, &edit, &added);
+        rc = edit_make(table, salvaged, &edit, &added);
         rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
                            : base_err_set(err, rc, "compaction: out of memory");
         if (rc == BASE_OK)
@@ -391,8 +476,10 @@ static int commit_locked(struct lsm_table *table, struct lsmi_view **out, struct
         for (size_t i = 0; i < c->input_count; i++)
             lsmi_sst_mark_removed(c->inputs[i]);
         pthread_mutex_lock(&table->lock);
+        if (c->salvage) /* first, so that the table never counts as unfenced in between */
+            lsmi_fences_replace(table, salvaged);
         *out = lsmi_view_swap(table, next);
-        c->group += c->major != 0;
+        c->group += c->major && !c->salvage;
         pthread_mutex_unlock(&table->lock);
     }
     pthread_rwlock_unlock(&store->switch_lock);
@@ -410,12 +497,22 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
         if (c->sstable)
             lsmi_sst_mark_removed(c->sstable);
     } else {
-        rc = commit_locked(table, &old, err);
+        struct lsmi_fences salvaged = {0};
+        if (c->salvage && lsmi_fences_unite(table, &c->lost, &salvaged) != BASE_OK)
+            rc = base_err_no_memory(err, "salvage");
+        else
+            rc = commit_locked(table, &salvaged, &old, err);
+        lsmi_fences_fini(&salvaged);
         if (rc == BASE_OK && c->sstable)
             lsmi_index_prune(table, c->sstable);
     }
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_view_release(old);
+    if (rc == BASE_OK && old && c->salvage)
+        base_logf(
+            store->options.log, BASE_LOG_WARN,
+            "table %s: replaced %s by a copy of its readable blocks; %zu token ranges were lost",
+            c->desc->desc.name, c->inputs[0]->path, c->lost.count);
     if (rc == BASE_OK && old) {
         atomic_fetch_add(&store->compactions, 1);
         atomic_fetch_add(&store->compacted_read, c->size_in);
@@ -461,8 +558,9 @@ static bool anything_due(struct lsm_table *table)
 {
     struct lsmi_view *view = lsmi_view_acquire(table);
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
-    size_t *chosen, count;
-    bool due = choose_sstables(table, view, desc, &chosen, &count) != BASE_OK || count > 0;
+    size_t *chosen = NULL, count;
+    bool due = find_salvage(view) ||
+               choose_sstables(table, view, desc, &chosen, &count) != BASE_OK || count > 0;
     free(chosen);
     lsmi_desc_release(desc);
     lsmi_view_release(view);
@@ -473,7 +571,7 @@ void lsmi_compact_poke(struct lsm_table *table)
 {
     struct lsmi_table_job *job = &table->compact.job;
     pthread_mutex_lock(&table->lock);
-    bool asked = job->asked > job->done;
+    bool asked = job->asked > job->done || table->fences_unsaved;
     pthread_mutex_unlock(&table->lock);
     if (asked || anything_due(table))
         lsmi_table_job_poke(job);

@@ -362,11 +362,8 @@ static int edit_make(struct lsm_table *table, uint64_t low, struct base_buf *edi
 {
     const struct lsmi_flush *f = &table->flush;
     int rc = lsmi_edit_flushed(edit, table->id, f->memtable->log_upto);
-    if (rc == BASE_OK && f->sstable) {
-        struct lsmi_manifest_sstable entry = {
-            .id = f->id, .table_id = table->id, .file_size = lsmi_sst_info(f->sstable)->file_size};
-        rc = lsmi_edit_add(edit, &entry);
-    }
+    if (rc == BASE_OK && f->sstable)
+        rc = lsmi_edit_add_file(edit, lsmi_sst_info(f->sstable));
     return rc == BASE_OK ? lsmi_edit_log_low(edit, low) : rc;
 }
 

@@ -164,12 +164,8 @@ int lsm_import_take(struct lsm_store *store, uint64_t number, struct base_slice 
 static int edit_make(const struct lsmi_import *import, struct base_buf *edit)
 {
     int rc = BASE_OK;
-    for (size_t i = 0; i < import->count && rc == BASE_OK; i++) {
-        const struct lsm_sstable_info *info = lsmi_sst_info(import->sstables[i]);
-        struct lsmi_manifest_sstable entry = {
-            .id = info->id, .table_id = import->table->id, .file_size = info->file_size};
-        rc = lsmi_edit_add(edit, &entry);
-    }
+    for (size_t i = 0; i < import->count && rc == BASE_OK; i++)
+        rc = lsmi_edit_add_file(edit, lsmi_sst_info(import->sstables[i]));
     return rc;
 }
 

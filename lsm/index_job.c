@@ -35,7 +35,7 @@ static struct lsm_sstable *find_missing(const struct lsmi_view *view,
     for (size_t i = 0; i < view->sstable_count; i++) {
         struct lsm_sstable *sst = view->sstables[i];
         bool larger = !largest || lsmi_sst_info(sst)->file_size > lsmi_sst_info(largest)->file_size;
-        if (larger && lacks_any(sst, indexer))
+        if (larger && lsmi_sstable_health(sst) == LSMI_SOUND && lacks_any(sst, indexer))
             largest = sst;
     }
     return largest;
@@ -213,6 +213,9 @@ void lsmi_index_prune(struct lsm_table *table, struct lsm_sstable *sst)
 void lsmi_index_damaged(struct lsm_table *table, struct lsm_sstable *sst,
                         const struct lsm_sstable *component)
 {
+    atomic_fetch_add(&table->store->corrupt_files, 1);
+    base_logf(table->store->options.log, BASE_LOG_ERROR,
+              "index file %s is missing or corrupt and will be rebuilt", component->path);
     lsmi_component_drop(sst, component);
     lsmi_index_poke(table);
 }

@@ -23,20 +23,24 @@ BASE_MUST int lsm_records_visit(struct base_fs *fs, const char *path,
 
 /* A manifest's edit is a sequence of these. */
 enum lsm_edit_kind {
-    LSM_EDIT_ADD = 1,     /* number: SSTable, table, file_size */
-    LSM_EDIT_REMOVE = 2,  /* number: SSTable */
-    LSM_EDIT_FLUSHED = 3, /* number: position, table */
-    LSM_EDIT_DROP = 4,    /* table */
-    LSM_EDIT_LOG_LOW = 5, /* number: position */
-    LSM_EDIT_NEXT_ID = 6, /* number */
+    LSM_EDIT_ADD = 1,      /* number: SSTable, table, file_size */
+    LSM_EDIT_REMOVE = 2,   /* number: SSTable */
+    LSM_EDIT_FLUSHED = 3,  /* number: position, table */
+    LSM_EDIT_DROP = 4,     /* table */
+    LSM_EDIT_LOG_LOW = 5,  /* number: position */
+    LSM_EDIT_NEXT_ID = 6,  /* number */
+    LSM_EDIT_FENCE = 16,   /* number: SSTable if pending, else 0; table, first, last */
+    LSM_EDIT_UNFENCE = 17, /* table: all of its fences are removed */
     /* From here on `more` follows, and who does not know the kind may pass it over. */
     LSM_EDIT_LATER = 64,    /* of a later version */
     LSM_EDIT_REPAIRED = 65, /* number: SSTable; more: when, which tokens */
+    LSM_EDIT_BOUNDS = 80,   /* number: SSTable; first, last */
 };
 struct lsm_edit {
     enum lsm_edit_kind kind;
     uint64_t number, file_size;
     struct base_uuid table;
+    int64_t first, last; /* tokens, inclusive */
     struct base_slice more;
 };
 /* False: damaged, or of another version. */

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/fs.h"
 #include "lsm/core/record.h"
+#include "lsm/fence.h"
 #include "lsm/inspect.h"
 
 enum {
@@ -39,12 +40,55 @@ static int put_tagged(struct base_buf *edit, uint8_t tag, uint64_t value)
     return rc == BASE_OK ? base_buf_put_varint(edit, value) : rc;
 }
 
+static int put_tokens(struct base_buf *edit, int64_t first, int64_t last)
+{
+    int rc = base_buf_put_le64(edit, (uint64_t)first);
+    return rc == BASE_OK ? base_buf_put_le64(edit, (uint64_t)last) : rc;
+}
+
 int lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable)
 {
     int rc = put_tagged(edit, LSM_EDIT_ADD, sstable->id);
     if (rc == BASE_OK)
         rc = put_uuid(edit, sstable->table_id);
-    return rc == BASE_OK ? base_buf_put_varint(edit, sstable->file_size) : rc;
+    if (rc == BASE_OK)
+        rc = base_buf_put_varint(edit, sstable->file_size);
+    if (rc != BASE_OK || !sstable->has_bounds)
+        return rc;
+    rc = put_tagged(edit, LSM_EDIT_BOUNDS, sstable->id);
+    if (rc == BASE_OK)
+        rc = base_buf_put_varint(edit, 2 * sizeof(int64_t));
+    return rc == BASE_OK ? put_tokens(edit, sstable->token_min, sstable->token_max) : rc;
+}
+
+int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info)
+{
+    struct lsmi_manifest_sstable entry = {.id = info->id,
+                                          .table_id = info->table_id,
+                                          .file_size = info->file_size,
+                                          .has_bounds = info->token_min <= info->token_max,
+                                          .token_min = info->token_min,
+                                          .token_max = info->token_max};
+    return lsmi_edit_add(edit, &entry);
+}
+
+int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence)
+{
+    int rc = put_tagged(edit, LSM_EDIT_FENCE, fence->sstable_id);
+    if (rc == BASE_OK)
+        rc = put_uuid(edit, fence->table_id);
+    return rc == BASE_OK ? put_tokens(edit, fence->first, fence->last) : rc;
+}
+
+int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, struct base_uuid table)
+{
+    for (size_t i = 0; i < m->fence_count; i++) {
+        if (!base_uuid_equal(m->fences[i].table_id, table))
+            continue;
+        int rc = put_tagged(edit, LSM_EDIT_UNFENCE, 0);
+        return rc == BASE_OK ? put_uuid(edit, table) : rc;
+    }
+    return BASE_OK;
 }
 
 int lsmi_edit_remove(struct base_buf *edit, uint64_t id)
@@ -97,12 +141,29 @@ static bool get_uuid(struct base_reader *in, struct base_uuid *id)
     return true;
 }
 
+static bool get_tokens(struct base_reader *in, struct lsm_edit *out)
+{
+    uint64_t first, last;
+    if (!base_get_u64le(in, &first) || !base_get_u64le(in, &last))
+        return false;
+    out->first = (int64_t)first;
+    out->last = (int64_t)last;
+    return out->first <= out->last;
+}
+
 bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
 {
     uint8_t tag;
     *out = (struct lsm_edit){0};
     if (!base_get_u8(edit, &tag) || (tag != LSM_EDIT_DROP && !base_get_varint(edit, &out->number)))
         return false;
+    if (tag == LSM_EDIT_BOUNDS) {
+        out->kind = LSM_EDIT_BOUNDS;
+        if (!base_get_bytes(edit, &out->more))
+            return false;
+        struct base_reader more = base_reader(out->more);
+        return get_tokens(&more, out);
+    }
     if (tag >= LSM_EDIT_LATER) {
         out->kind = tag == LSM_EDIT_REPAIRED ? LSM_EDIT_REPAIRED : LSM_EDIT_LATER;
         return base_get_bytes(edit, &out->more);
@@ -111,6 +172,9 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     switch (out->kind) {
     case LSM_EDIT_ADD:
         return get_uuid(edit, &out->table) && base_get_varint(edit, &out->file_size);
+    case LSM_EDIT_FENCE:
+        return get_uuid(edit, &out->table) && get_tokens(edit, out);
+    case LSM_EDIT_UNFENCE:
     case LSM_EDIT_FLUSHED:
     case LSM_EDIT_DROP:
         return get_uuid(edit, &out->table);
@@ -119,6 +183,7 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     case LSM_EDIT_NEXT_ID:
         return true;
     case LSM_EDIT_LATER:
+    case LSM_EDIT_BOUNDS:
     case LSM_EDIT_REPAIRED:
         break;
     }
@@ -141,7 +206,7 @@ uint64_t lsmi_manifest_flushed_upto(const struct lsmi_manifest *m, struct base_u
     return 0;
 }
 
-/* Room for more of both kinds, so that applying an edit cannot fail half-way. */
+/* Room for more of each kind, so that applying an edit cannot fail half-way. */
 static int reserve(struct lsmi_manifest *m, size_t more)
 {
     int rc = base_array_reserve((void **)&m->sstables, &m->sstable_cap, m->sstable_count + more,
@@ -149,6 +214,9 @@ static int reserve(struct lsmi_manifest *m, size_t more)
     if (rc == BASE_OK)
         rc = base_array_reserve((void **)&m->tables, &m->table_cap, m->table_count + more,
                                 sizeof *m->tables);
+    if (rc == BASE_OK) /* a fence takes more than 32 bytes of an edit, not 2 */
+        rc = base_array_reserve((void **)&m->fences, &m->fence_cap, m->fence_count + more / 16 + 1,
+                                sizeof *m->fences);
     return rc;
 }
 
@@ -194,8 +262,32 @@ static void apply_flushed(struct lsmi_manifest *m, struct base_uuid id, uint64_t
         m->tables[at].flushed_upto = upto;
 }
 
+static bool apply_bounds(struct lsmi_manifest *m, const struct lsm_edit *edit)
+{
+    for (size_t i = m->sstable_count; i-- > 0;) {
+        if (m->sstables[i].id != edit->number)
+            continue;
+        m->sstables[i].has_bounds = true;
+        m->sstables[i].token_min = edit->first;
+        m->sstables[i].token_max = edit->last;
+        return true;
+    }
+    return false;
+}
+
+static void apply_unfence(struct lsmi_manifest *m, struct base_uuid table)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < m->fence_count; i++)
+        if (!base_uuid_equal(m->fences[i].table_id, table))
+            m->fences[kept++] = m->fences[i];
+    m->rewrite |= kept == 0 && m->fence_count > 0; /* older versions can read the new file again */
+    m->fence_count = kept;
+}
+
 static void apply_drop(struct lsmi_manifest *m, struct base_uuid id)
 {
+    apply_unfence(m, id);
     size_t kept = 0;
     for (size_t i = 0; i < m->sstable_count; i++)
         if (!base_uuid_equal(m->sstables[i].table_id, id))
@@ -259,6 +351,19 @@ static bool apply(struct lsmi_manifest *m, struct base_slice bytes)
             if (!apply_repaired(m, &edit))
                 return false;
             break;
+        case LSM_EDIT_BOUNDS:
+            if (!apply_bounds(m, &edit))
+                return false;
+            break;
+        case LSM_EDIT_FENCE:
+            m->fences[m->fence_count++] = (struct lsm_fence){.table_id = edit.table,
+                                                             .first = edit.first,
+                                                             .last = edit.last,
+                                                             .sstable_id = edit.number};
+            break;
+        case LSM_EDIT_UNFENCE:
+            apply_unfence(m, edit.table);
+            break;
         case LSM_EDIT_LATER:
             break;
         }
@@ -307,6 +412,8 @@ static int snapshot(const struct lsmi_manifest *m, struct base_buf *out)
             rc = lsmi_edit_repaired(out, m->sstables[i].id, repaired->at_s, repaired->tokens,
                                     repaired->count);
     }
+    for (size_t i = 0; i < m->fence_count && rc == BASE_OK; i++)
+        rc = lsmi_edit_fence(out, &m->fences[i]);
     return rc;
 }
 
@@ -547,7 +654,7 @@ static int load(struct lsmi_manifest *m, const char *path, struct base_slice byt
     m->offset = m->live_size = offset;
     m->synced = synced; /* the last mark itself may not be on the disk */
     /* a torn tail: nothing is appended behind it; nor to another version's file */
-    m->rewrite = offset != bytes.len || version != VERSION;
+    m->rewrite |= offset != bytes.len || version != VERSION;
     m->unconfirmed = synced < edits_end;
     return BASE_OK;
 }
@@ -635,6 +742,7 @@ void lsmi_manifest_close(struct lsmi_manifest *m)
         lsmi_repaired_release(m->sstables[i].repaired);
     free(m->sstables);
     free(m->tables);
+    free(m->fences);
     free(m->dir);
     *m = (struct lsmi_manifest){0};
 }

@@ -11,7 +11,9 @@
 struct base_file;
 struct base_fs;
 struct base_random;
+struct lsm_fence;
 struct lsm_records_head;
+struct lsm_sstable_info;
 
 /* What of an SSTable a repair found on all replicas, at the earliest when. Immutable, shared by
  * reference (repaired.c). */
@@ -24,6 +26,8 @@ struct lsmi_repaired {
 struct lsmi_manifest_sstable {
     uint64_t id, file_size;
     struct base_uuid table_id;
+    bool has_bounds; /* older versions did not record them */
+    int64_t token_min, token_max;
     struct lsmi_repaired *repaired; /* NULL: nothing */
     /* not in the file: counts what was added since it was opened; of a compaction's result: the
      * last of its inputs. So it says whether what is in it was there at some moment */
@@ -42,6 +46,8 @@ struct lsmi_manifest {
     size_t sstable_count, sstable_cap;
     struct lsmi_manifest_table *tables;
     size_t table_count, table_cap;
+    struct lsm_fence *fences; /* their ids are not recorded */
+    size_t fence_count, fence_cap;
     uint64_t next_id; /* greater than every SSTable's id ever committed */
     uint64_t log_low; /* the commit log is needed from here on */
     uint64_t adds;    /* the last one's `added` */
@@ -69,6 +75,13 @@ void lsmi_manifest_close(struct lsmi_manifest *m);
 
 /* An edit: any number of changes that become durable together. The buffer is the caller's. */
 BASE_MUST int lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable);
+/* Like lsmi_edit_add, for the SSTable with this metadata. */
+BASE_MUST int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info);
+BASE_MUST int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence);
+/* Removes all fences of the table. Appends nothing if `m` has none, so that older versions can read
+ * the manifest of a store that was never corrupt. */
+BASE_MUST int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m,
+                                struct base_uuid table);
 BASE_MUST int lsmi_edit_remove(struct base_buf *edit, uint64_t id);
 BASE_MUST int lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto);
 BASE_MUST int lsmi_edit_drop(struct base_buf *edit, struct base_uuid table); /* its SSTables too */

@@ -88,9 +88,12 @@ static int stream_partition(struct base_source *base, struct base_partition *out
     }
     int rc = BASE_UNLIKELY(s->indexed != NULL) ? lsmi_index_read_partition(s->indexed, s, out, err)
                                                : s->merge->ops->partition(s->merge, out, err);
-    if (rc == BASE_OK && out->pkey.len == 0)
-        park(s);
-    return rc;
+    if (rc != BASE_OK || out->pkey.len > 0)
+        return rc;
+    if (BASE_UNLIKELY(s->fence.id != 0))
+        return lsmi_fence_error(s->store, s->desc->desc.name, &s->fence, err);
+    park(s);
+    return BASE_OK;
 }
 
 static int stream_next(struct base_source *base, struct base_item *out, struct base_err *err)
@@ -291,9 +294,42 @@ static struct lsmi_read *stream_take(struct base_source *reuse)
     return s;
 }
 
-int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
-             struct base_source *const *extra, size_t extra_count, struct base_source *reuse,
-             struct base_source **out, struct base_err *err)
+/* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
+static void get_tokens(const struct base_read *cmd, int64_t *first, int64_t *last)
+{
+    if (cmd->pkey.len) {
+        *first = *last = base_token_get(cmd->pkey.data);
+        return;
+    }
+    bool is_empty = cmd->token_after >= cmd->token_upto;
+    *first = is_empty ? INT64_MAX : cmd->token_after + 1;
+    *last = is_empty ? INT64_MIN : cmd->token_upto;
+    if (cmd->start_pkey.len >= 8 && base_token_get(cmd->start_pkey.data) > *first)
+        *first = base_token_get(cmd->start_pkey.data);
+}
+
+/* Replaces *cmd by the part of it that precedes s->fence. Fails if there is no such part. */
+static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool salvaged,
+                         struct base_err *err)
+{
+    int64_t first, last;
+    get_tokens(*cmd, &first, &last);
+    if (salvaged)
+        return base_err_set(err, BASE_E_BUSY,
+                            "read %s: a corrupt SSTable has not been salvaged yet; try again later",
+                            s->desc->desc.name);
+    if (s->fence.first <= first)
+        return lsmi_fence_error(s->store, s->desc->desc.name, &s->fence, err);
+    s->clipped = **cmd;
+    s->clipped.token_upto = s->fence.first - 1;
+    *cmd = &s->clipped;
+    return BASE_OK;
+}
+
+/* Implements lsm_read, and with `salvaged` lsm_read_salvaged. */
+static int open_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
+                     bool salvaged, struct base_source *const *extra, size_t extra_count,
+                     struct base_source *reuse, struct base_source **out, struct base_err *err)
 {
     *out = NULL;
     struct lsmi_read *s = stream_take(reuse);
@@ -313,7 +349,13 @@ int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tom
         indexed = table->desc;
         atomic_fetch_add(&indexed->refs, 1);
     }
-    if (BASE_UNLIKELY(table->desc->desc.gone_count)) {
+    s->fence.id = 0;
+    if (BASE_UNLIKELY(table->is_fenced)) {
+        int64_t first, last;
+        get_tokens(cmd, &first, &last);
+        lsmi_fence_find(table, first, last, salvaged, &s->fence);
+    }
+    if (BASE_UNLIKELY(table->desc->desc.gone_count || s->fence.id)) {
         s->desc = table->desc;
         atomic_fetch_add(&s->desc->refs, 1);
     }
@@ -325,7 +367,8 @@ int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tom
         .reversed = cmd->reversed,
         .keep_tombstones = keep_tombstones,
         .purge = {.now_s = cmd->now_s,
-                  .gc_before_s = lsmi_gc_before(table, gc_grace_s, cmd->now_s),
+                  .gc_before_s =
+                      salvaged ? INT64_MIN : lsmi_gc_before(table, gc_grace_s, cmd->now_s),
                   .purgeable_ts = INT64_MAX,
                   .live_only = !keep_tombstones},
     };
@@ -334,7 +377,9 @@ int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tom
         s->options.purge.gone_count = s->desc->desc.gone_count;
     }
     int rc = BASE_OK;
-    if (BASE_UNLIKELY(cmd->row_keys.len && !extra_count))
+    if (BASE_UNLIKELY(s->fence.id != 0) && (rc = clip_at_fence(s, &cmd, salvaged, err)) != BASE_OK)
+        close_all(extra, extra_count);
+    else if (BASE_UNLIKELY(cmd->row_keys.len && !extra_count))
         rc = lsmi_index_read_open(table, s, NULL, cmd, &s->indexed, err);
     else if (indexed)
         rc = lsmi_index_read_open(table, s, indexed, cmd, &s->indexed, err);
@@ -351,4 +396,17 @@ int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tom
     }
     *out = &s->source;
     return BASE_OK;
+}
+
+int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
+             struct base_source *const *extra, size_t extra_count, struct base_source *reuse,
+             struct base_source **out, struct base_err *err)
+{
+    return open_read(table, cmd, keep_tombstones, false, extra, extra_count, reuse, out, err);
+}
+
+int lsm_read_salvaged(struct lsm_table *table, const struct base_read *cmd,
+                      struct base_source *reuse, struct base_source **out, struct base_err *err)
+{
+    return open_read(table, cmd, true, true, NULL, 0, reuse, out, err);
 }

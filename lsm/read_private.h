@@ -2,9 +2,10 @@
 #ifndef LSM_READ_PRIVATE_H
 #define LSM_READ_PRIVATE_H
 
+#include "base/row/read.h"
+#include "lsm/fence.h"
 #include "lsm/memtable/memtable.h"
 
-struct base_read;
 struct lsm_store;
 struct lsm_table;
 struct lsmi_desc;
@@ -19,9 +20,12 @@ struct lsmi_read {
     struct base_source *merge;
     struct lsm_store *store;
     struct lsmi_view *view;   /* NULL: parked */
-    struct lsmi_desc *desc;   /* when columns are gone: options point to it */
+    struct lsmi_desc *desc;   /* when columns are gone (options point to it), or for `fence` */
     struct lsmi_marks *marks; /* cmd->unrepaired_s: what is left out; until the sources are open */
     struct base_merge_options options;
+    /* With a fence in the range (fence.id != 0), `clipped` is read, and then the read fails. */
+    struct lsm_fence fence;
+    struct base_read clipped;
     struct lsmi_index_read *indexed; /* NULL: all rows of the command */
     struct lsmi_mt_source **memtables;
     struct lsmi_sst_source **sstables;

@@ -465,6 +465,12 @@ static int cut_marks(struct lsm_table *table, const struct lsm_tokens *tokens, s
     return BASE_OK;
 }
 
+int lsmi_repaired_cut(struct lsm_table *table, int64_t first, int64_t last, struct base_buf *edit)
+{
+    const struct lsm_tokens outside[] = {{INT64_MIN, first - 1}, {last, INT64_MAX}};
+    return cut_marks(table, outside, BASE_COUNT(outside), edit);
+}
+
 void lsm_table_keep_repaired(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count)
 {
     struct lsm_store *store = table->store;

@@ -92,6 +92,8 @@ int lsmi_sstable_open(struct lsm_store *store, uint64_t id, struct lsmi_index_bu
     int rc = base_fs_sync_dir(store->options.fs, dir, err);
     if (rc == BASE_OK)
         rc = lsmi_sst_open(store->options.fs, path, store->cache, out, err);
+    if (rc == BASE_OK)
+        lsmi_sstable_watch(store, *out);
     if (rc == BASE_OK && index)
         rc = lsmi_index_build_attach(index, *out, store->cache, err);
     if (rc == BASE_OK && index)
@@ -187,6 +189,7 @@ static void store_free(struct lsm_store *store)
     if (store->cache)
         lsmi_cache_free(store->cache);
     pthread_mutex_destroy(&store->transfers_lock);
+    pthread_mutex_destroy(&store->fence_lock);
     pthread_mutex_destroy(&store->choose_lock);
     pthread_mutex_destroy(&store->manifest_lock);
     pthread_rwlock_destroy(&store->switch_lock);
@@ -203,6 +206,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     store->options = *options;
     pthread_mutex_init(&store->manifest_lock, NULL);
     pthread_mutex_init(&store->choose_lock, NULL);
+    pthread_mutex_init(&store->fence_lock, NULL);
     lsmi_flush_draw(store);
     pthread_mutex_init(&store->transfers_lock, NULL);
     pthread_rwlockattr_t attr;
@@ -411,6 +415,62 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     return BASE_OK;
 }
 
+static int fence_all_tables(struct lsm_store *store, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; i < store->table_cap && rc == BASE_OK; i++)
+        if (store->tables[i])
+            rc = lsm_fence_raise(store, store->tables[i]->id, INT64_MIN, INT64_MAX, err);
+    return rc;
+}
+
+/* Replaces a corrupt log by an empty one. The fences come first and the log goes last, so after a
+ * crash at any step the tables are still fenced or the log is found corrupt again. */
+static int salvage_log(struct lsm_store *store, struct base_err *err)
+{
+    const struct lsmi_log_sink sink = {replay_group, store};
+    uint64_t flushed_upto = 0, end;
+    for (size_t i = 0; i < store->manifest.table_count; i++)
+        if (store->manifest.tables[i].flushed_upto > flushed_upto)
+            flushed_upto = store->manifest.tables[i].flushed_upto;
+    int rc = fence_all_tables(store, err);
+    if (rc == BASE_OK)
+        rc = lsmi_log_salvage(store->log, &sink, flushed_upto, &end, err);
+    for (size_t i = 0; i < store->table_cap && rc == BASE_OK; i++)
+        if (store->tables[i] && (rc = lsmi_table_switch(store->tables[i], NULL, err)) == BASE_OK)
+            rc = lsmi_table_job_wait(&store->tables[i]->flush.job, NULL, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct base_buf edit;
+    base_buf_init(&edit, 64);
+    pthread_mutex_lock(&store->manifest_lock);
+    rc = lsmi_edit_log_low(&edit, end) == BASE_OK
+             ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
+             : base_err_no_memory(err, NULL);
+    pthread_mutex_unlock(&store->manifest_lock);
+    base_buf_fini(&edit);
+    store->replay_position = end;
+    return rc == BASE_OK ? lsmi_log_abandon(store->log, end, err) : rc;
+}
+
+int lsm_replay_salvaging(struct lsm_store *store, struct base_err *err)
+{
+    struct base_err cause;
+    int rc = lsm_replay(store, &cause);
+    if (rc == BASE_OK)
+        return rc;
+    if (rc != BASE_E_CORRUPT || store->replayed || store->options.read_only ||
+        lsmi_log_verify(store->log, NULL) != BASE_E_CORRUPT)
+        return base_err_set(err, rc, "%s", cause.text);
+    base_logf(store->options.log, BASE_LOG_ERROR,
+              "the commit log is corrupt; its readable records are kept and all tables are fenced "
+              "(%s)",
+              cause.text);
+    rc = salvage_log(store, err);
+    return rc == BASE_OK ? lsm_replay(store, err)
+                         : base_err_wrap(err, rc, "salvage the commit log");
+}
+
 /* The manifest is checked last: a segment is removed or reused only after the manifest says so. */
 int lsm_catch_up(struct lsm_store *store, struct base_err *err)
 {
@@ -455,6 +515,8 @@ static int close_flush(struct lsm_store *store, uint64_t flush_over_bytes, struc
     int first = BASE_OK;
     for (size_t i = 0; i < count; i++) {
         bool unlogged = has_unlogged(tables[i]);
+        if (lsmi_fences_save(tables[i], &cause) != BASE_OK)
+            base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
         if (all || unlogged) {
             int rc = lsmi_table_switch(tables[i], NULL, &cause);
             if (rc == BASE_OK)

@@ -20,7 +20,7 @@
 #include "base/arena.h"
 #include "base/executor.h"
 #include "base/row/read.h"
-#include "lsm/lsm.h"
+#include "lsm/fence.h"
 #include "lsm/manifest.h"
 
 struct base_mutation;
@@ -36,6 +36,7 @@ struct lsmi_marks;
 struct lsmi_memtable;
 struct lsmi_mt_source;
 struct lsmi_sst_writer;
+struct lsmi_walk;
 
 enum { LSMI_PATH_MAX = 4096, LSMI_STEP_BYTES = 1 << 20 };
 #define LSMI_WAIT_NS UINT64_C(10000000) /* how long one wait for background work may last */
@@ -56,6 +57,20 @@ struct lsmi_desc {
     atomic_int refs;
     struct base_arena arena;
     struct lsm_table_desc desc;
+};
+
+/* Fences of one table, in no particular order (fence.c). Zeroed: empty. */
+struct lsmi_fences {
+    struct lsm_fence *items;
+    size_t count, cap;
+};
+
+/* What is known about an SSTable's file. Only a sound one is compacted or indexed. */
+enum lsmi_health {
+    LSMI_SOUND,
+    LSMI_SUSPECT, /* a fault was found; a rewrite without loss is due */
+    LSMI_LOSSY,   /* a rewrite would lose data, so the file is left as it is */
+    LSMI_DOOMED,  /* a rewrite is due, and may lose data (lsm_fences_salvage) */
 };
 
 /* A job of a table: flush, compaction, index build. It works in pieces, each in phases: pick it
@@ -114,6 +129,8 @@ struct lsmi_compact {
     uint64_t major;              /* the request it serves, group by group */
     unsigned group;              /* of that: the next one */
     struct lsm_sstable *sstable; /* NULL: nothing was left */
+    struct lsmi_walk *salvage;   /* not NULL: the only input is corrupt and is read by this */
+    struct lsmi_fences lost;     /* what the salvage has skipped */
 };
 
 /* Builds what SSTables lack of the table's indexes (index_job.c). */
@@ -151,7 +168,11 @@ struct lsm_table {
     struct lsmi_marks *marks;       /* what repairs have found (repaired.c); NULL: nothing */
     uint64_t begun;                 /* under manifest_lock, as marks_void: the last repair's mark */
     bool marks_void;
-    struct lsmi_owned *kept; /* likewise: lsm_table_keep_repaired */
+    struct lsmi_owned *kept;     /* likewise: lsm_table_keep_repaired */
+    struct lsmi_fences salvaged; /* changes under manifest_lock and `lock` together */
+    struct lsmi_fences pending;
+    bool fences_unsaved; /* the manifest lacks a change of these two */
+    bool is_fenced;      /* one of them is not empty */
     bool dropped;
     bool truncating;
     _Atomic uint64_t truncated_epoch; /* changes under switch_lock exclusive */
@@ -197,6 +218,14 @@ struct lsm_store {
     struct lsmi_export *exports;
     struct lsmi_import *imports;
     uint64_t last_transfer; /* their numbers */
+    /* fence.c, scrub.c: */
+    atomic_int fenced_tables;
+    _Atomic uint64_t last_fence_id, fences_generation, corrupt_files;
+    pthread_mutex_t fence_lock; /* of the watcher and `scrubber`; no other is taken under it */
+    void (*fences_changed)(void *ctx);
+    void *fences_ctx;
+    struct lsm_scrubber_stats scrubber;
+    atomic_bool scrubber_cancelled;
 };
 
 /* Deletions that are older may be forgotten: seconds since 1970 (table.c). */
@@ -226,6 +255,52 @@ BASE_MUST int lsmi_repaired_merge(struct lsm_store *store, struct lsm_sstable *c
                                   size_t count, uint64_t id, struct base_buf *edit,
                                   uint64_t *added);
 void lsmi_repaired_merged(struct lsm_table *table, uint64_t id, uint64_t added);
+
+/* Appends to `edit` that the tokens [first, last] of the table are unrepaired. Under manifest_lock;
+ * call lsmi_marks_publish after the commit. */
+BASE_MUST int lsmi_repaired_cut(struct lsm_table *table, int64_t first, int64_t last,
+                                struct base_buf *edit);
+
+/* fence.c. */
+
+/* Adds the fence under a new id, merged with those of the same SSTable that it touches. NOMEM. */
+BASE_MUST int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences,
+                              struct lsm_fence fence);
+void lsmi_fences_fini(struct lsmi_fences *fences);
+/* Finds the lowest fence that overlaps [first, last]. Under table->lock. */
+bool lsmi_fence_find(const struct lsm_table *table, int64_t first, int64_t last, bool pending_only,
+                     struct lsm_fence *out);
+/* Returns CORRUPT with the message for a read of the fenced range. */
+int lsmi_fence_error(struct lsm_store *store, const char *table_name, const struct lsm_fence *fence,
+                     struct base_err *err);
+/* Returns that error if a fence overlaps one of these token ranges. */
+BASE_MUST int lsmi_fences_check(struct lsm_table *table, const struct lsm_tokens *tokens,
+                                size_t count, struct base_err *err);
+/* Makes the store the receiver of the SSTable's corruption reports. */
+void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst);
+enum lsmi_health lsmi_sstable_health(const struct lsm_sstable *sst);
+/* Marks an SSTable of the table as suspect and adds a pending fence, unless first > last. NOMEM. */
+BASE_MUST int lsmi_fence_sstable(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
+                                 int64_t last, const struct base_err *cause);
+/* Like lsmi_table_acquire, but fails with READONLY or NOTFOUND, naming `operation`. */
+BASE_MUST int lsmi_table_acquire_writable(struct lsm_store *store, struct base_uuid id,
+                                          const char *operation, struct lsm_table **out,
+                                          struct base_err *err);
+/* Raises the fences of a table that is being opened. Under manifest_lock. */
+BASE_MUST int lsmi_fences_load(struct lsm_table *table, struct base_err *err);
+/* Writes the table's fences to the manifest if they have changed. Takes manifest_lock. */
+BASE_MUST int lsmi_fences_save(struct lsm_table *table, struct base_err *err);
+/* Sets *next to the table's salvaged fences plus `lost`. Under manifest_lock. NOMEM. */
+BASE_MUST int lsmi_fences_unite(struct lsm_table *table, const struct lsmi_fences *lost,
+                                struct lsmi_fences *next);
+/* Appends to `edit` that `salvaged` and the pending ones are the table's fences. Under
+ * manifest_lock. */
+BASE_MUST int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+                               struct base_buf *edit);
+/* Takes `next` as the table's salvaged fences (NULL: none). Under manifest_lock and table->lock. */
+void lsmi_fences_replace(struct lsm_table *table, struct lsmi_fences *next);
+/* Removes the pending fences of SSTables that have left the table. Under table->lock. */
+void lsmi_fences_prune(struct lsm_table *table);
 
 /* table.c. */
 

@@ -61,12 +61,13 @@ static int look(struct lsm_table *table, int64_t after, int64_t upto, bool *foun
     cmd.token_upto = upto;
     cmd.slices = base_slices_all;
     int rc = lsm_read(table, &cmd, true, NULL, 0, NULL, &source, err);
-    if (rc != BASE_OK)
-        return rc;
-    rc = source->ops->partition(source, &partition, err);
-    *found = rc == BASE_OK && partition.pkey.len > 0;
-    source->ops->close(source);
-    return rc;
+    if (rc == BASE_OK) {
+        rc = source->ops->partition(source, &partition, err);
+        source->ops->close(source);
+    }
+    /* A fenced range may hold rows. */
+    *found = rc == BASE_E_CORRUPT || (rc == BASE_OK && partition.pkey.len > 0);
+    return *found ? BASE_OK : rc;
 }
 
 static int has_strays(struct lsm_table *table, bool *found, struct base_err *err)

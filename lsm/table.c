@@ -8,9 +8,11 @@
  * Dropping and truncating: the manifest's edit comes first; when it is durable, the files are
  * marked and go with their last reader. A crash in between leaves files that nobody names, which
  * the next open removes. */
+#include "base/log.h"
 #include "base/row/index_terms.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/index/index.h"
+#include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
 
 #include <math.h>
@@ -63,6 +65,7 @@ struct lsmi_view *lsmi_view_swap(struct lsm_table *table, struct lsmi_view *view
     BASE_ASSERT(view->memtables[0] == table->memtable);
     struct lsmi_view *old = table->view;
     table->view = view;
+    lsmi_fences_prune(table);
     return old;
 }
 
@@ -231,11 +234,55 @@ void lsmi_table_release(struct lsm_table *table)
     lsmi_owned_release(table->owned);
     lsmi_marks_release(table->marks);
     lsmi_owned_release(table->kept);
+    lsmi_fences_fini(&table->salvaged);
+    lsmi_fences_fini(&table->pending);
     pthread_mutex_destroy(&table->lock);
     free(table);
 }
 
 /* Opening. */
+
+/* Opens the file that a manifest entry names. If it is missing, corrupt or another file, returns a
+ * suspect stand-in, which lsmi_fences_load fences. */
+static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_sstable *entry,
+                        struct lsm_sstable **out, struct base_err *err)
+{
+    char path[LSMI_PATH_MAX];
+    struct base_err cause;
+    struct lsm_sstable_info known = {
+        .id = entry->id,
+        .table_id = entry->table_id,
+        .host_id = store->options.host_id,
+        .file_size = entry->file_size,
+        .token_min = entry->has_bounds ? entry->token_min : INT64_MIN,
+        .token_max = entry->has_bounds ? entry->token_max : INT64_MAX,
+    };
+    lsmi_sstable_path(store, entry->id, path);
+    int rc = lsmi_sst_open(store->options.fs, path, store->cache, out, &cause);
+    if (rc == BASE_OK) {
+        const struct lsm_sstable_info *info = lsmi_sst_info(*out);
+        if (info->id == known.id && info->file_size == known.file_size &&
+            base_uuid_equal(info->table_id, known.table_id)) {
+            lsmi_sstable_watch(store, *out);
+            return BASE_OK;
+        }
+        base_err_set(&cause, BASE_E_CORRUPT,
+                     "%s is another file than the manifest's (id %llu, %llu bytes)", path,
+                     (unsigned long long)info->id, (unsigned long long)info->file_size);
+        lsmi_sst_release(*out);
+    } else if (rc != BASE_E_NOTFOUND && rc != BASE_E_CORRUPT) {
+        return base_err_set(err, rc, "%s", cause.text);
+    }
+    rc = lsmi_sst_open_stand_in(store->options.fs, path, &known, out, err);
+    if (rc != BASE_OK)
+        return rc;
+    atomic_store(&(*out)->health, LSMI_SUSPECT);
+    atomic_fetch_add(&store->corrupt_files, 1);
+    /* For a read-only store, the writer may just have compacted the file away. */
+    base_logf(store->options.log, store->options.read_only ? BASE_LOG_DEBUG : BASE_LOG_ERROR,
+              "an SSTable is missing or corrupt, and its token range is fenced: %s", cause.text);
+    return BASE_OK;
+}
 
 /* Open the SSTables that the manifest names for the table, and their indexes. Under
  * manifest_lock. */
@@ -252,21 +299,8 @@ static int sstables_open(struct lsm_store *store, const struct lsm_table_desc *d
     for (size_t i = 0; i < m->sstable_count && rc == BASE_OK; i++) {
         if (!base_uuid_equal(m->sstables[i].table_id, id))
             continue;
-        char path[LSMI_PATH_MAX];
-        lsmi_sstable_path(store, m->sstables[i].id, path);
-        rc = lsmi_sst_open(store->options.fs, path, store->cache, &sstables[n], err);
-        if (rc == BASE_E_NOTFOUND)
-            rc =
-                base_err_set(err, BASE_E_CORRUPT, "%s, which the manifest names, is missing", path);
-        if (rc != BASE_OK)
-            break;
-        const struct lsm_sstable_info *info = lsmi_sst_info(sstables[n++]);
-        if (info->id != m->sstables[i].id || info->file_size != m->sstables[i].file_size ||
-            !base_uuid_equal(info->table_id, id))
-            rc = base_err_set(err, BASE_E_CORRUPT,
-                              "%s is another file than the manifest's (id %llu, %llu bytes)", path,
-                              (unsigned long long)info->id, (unsigned long long)info->file_size);
-        if (rc == BASE_OK)
+        rc = open_sstable(store, &m->sstables[i], &sstables[n], err);
+        if (rc == BASE_OK && lsmi_sstable_health(sstables[n++]) == LSMI_SOUND)
             rc = lsmi_components_open(store->options.fs, dir, store->options.log, store->cache,
                                       sstables[n - 1], desc->indexer, err);
     }
@@ -329,6 +363,13 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     if (!table)
         return base_err_set(err, BASE_E_NOMEM, "open table %s: out of memory", desc->name);
     table->replay_from = replay_from;
+    pthread_mutex_lock(&store->manifest_lock);
+    rc = lsmi_fences_load(table, err);
+    pthread_mutex_unlock(&store->manifest_lock);
+    if (rc != BASE_OK) {
+        lsmi_table_release(table);
+        return base_err_wrap(err, rc, "open table %s", desc->name);
+    }
     pthread_rwlock_wrlock(&store->switch_lock);
     bool ok = map_grow(store);
     if (ok) {
@@ -436,6 +477,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
         pthread_rwlock_wrlock(&store->switch_lock);
         pthread_mutex_lock(&table->lock);
         table->dropped = true;
+        lsmi_fences_replace(table, NULL);
         map_remove(store, table);
         forget_memtables(store, table->view, 0);
         for (size_t i = 0; i < table->view->sstable_count; i++)
@@ -456,6 +498,8 @@ static int truncate_edit(struct lsm_table *table, const struct lsmi_view *view, 
                          struct base_buf *edit)
 {
     int rc = lsmi_edit_flushed(edit, table->id, upto);
+    if (rc == BASE_OK)
+        rc = lsmi_edit_unfence(edit, &table->store->manifest, table->id);
     for (size_t i = 0; i < view->sstable_count && rc == BASE_OK; i++)
         rc = lsmi_edit_remove(edit, lsmi_sst_info(view->sstables[i])->id);
     return rc;
@@ -503,6 +547,7 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
         pthread_mutex_lock(&table->lock);
         table->flush.job.done += view->memtable_count - 1;
         next = lsmi_view_swap(table, next);
+        lsmi_fences_replace(table, NULL);
         pthread_mutex_unlock(&table->lock);
         pthread_rwlock_unlock(&store->switch_lock);
     }
@@ -524,6 +569,7 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     pthread_mutex_lock(&table->lock);
     table->memtable = empty;
     view = lsmi_view_swap(table, view);
+    lsmi_fences_replace(table, NULL);
     pthread_mutex_unlock(&table->lock);
     lsmi_view_release(view);
     return BASE_OK;

@@ -39,6 +39,16 @@ struct lsmi_log_sink {
 BASE_MUST int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                               struct base_err *err);
 
+/* Verifies the log without changing it. Returns CORRUPT where lsmi_log_replay would. */
+BASE_MUST int lsmi_log_verify(struct lsmi_log *log, struct base_err *err);
+/* Calls `apply` for every readable group of a corrupt log, and sets *end to a position in a segment
+ * after all existing ones and after `min`. The log is unchanged. */
+BASE_MUST int lsmi_log_salvage(struct lsmi_log *log, const struct lsmi_log_sink *sink, uint64_t min,
+                               uint64_t *end, struct base_err *err);
+/* Removes all segments once the manifest says that the log begins at that `end`. A replay must
+ * follow. */
+BASE_MUST int lsmi_log_abandon(struct lsmi_log *log, uint64_t end, struct base_err *err);
+
 /* Calls `apply` for the groups that another process has appended to a read-only log since the
  * replay or the previous call. Returns STALE if a group that was applied earlier has been
  * cancelled. */

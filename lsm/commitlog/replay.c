@@ -136,9 +136,26 @@ static bool has_tail_grown(struct replay *r)
            size > 0;
 }
 
+/* Ids from `low` on must have no gap. */
+static int check_ids(struct lsmi_log *log, struct base_err *err)
+{
+    uint64_t expected = log->low >> 32 ? log->low >> 32 : 1;
+    for (struct lsmi_segment *segment = log->oldest; segment; segment = segment->next, expected++) {
+        if (segment->id == expected)
+            continue;
+        char path[LSMI_LOG_PATH_MAX];
+        lsmi_segment_path(log, expected, path);
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "commit log: %s is missing, though newer segments are there", path);
+    }
+    return BASE_OK;
+}
+
 /* The first pass: verify, and find the end. */
 static int verify_all(struct replay *r, struct base_err *err)
 {
+    if (check_ids(r->log, err) != BASE_OK)
+        return BASE_E_CORRUPT;
     for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {
         int rc = segment_open(r, segment, err);
         bool blank = rc == BASE_E_NOTFOUND || /* made, but not written to before the crash */
@@ -435,21 +452,6 @@ static int remove_unneeded(struct lsmi_log *log, struct base_err *err)
     return BASE_OK;
 }
 
-/* Ids from `low` on must have no gap. */
-static int check_ids(struct lsmi_log *log, struct base_err *err)
-{
-    uint64_t expected = log->low >> 32 ? log->low >> 32 : 1;
-    for (struct lsmi_segment *segment = log->oldest; segment; segment = segment->next, expected++) {
-        if (segment->id == expected)
-            continue;
-        char path[LSMI_LOG_PATH_MAX];
-        lsmi_segment_path(log, expected, path);
-        return base_err_set(err, BASE_E_CORRUPT,
-                            "commit log: %s is missing, though newer segments are there", path);
-    }
-    return BASE_OK;
-}
-
 int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, struct base_err *err)
 {
     *out = NULL;
@@ -477,8 +479,6 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
         rc = base_err_set(err, listing.rc, "out of memory");
     if (rc == BASE_OK)
         rc = remove_unneeded(log, err);
-    if (rc == BASE_OK)
-        rc = check_ids(log, err);
     if (rc != BASE_OK) {
         base_err_wrap(err, rc, "open the commit log in %s", log->dir);
         (void)!lsmi_log_close(log, NULL);
@@ -486,4 +486,65 @@ int lsmi_log_open(const struct lsmi_log_config *config, struct lsmi_log **out, s
     }
     *out = log;
     return BASE_OK;
+}
+
+/* Salvage. */
+
+int lsmi_log_verify(struct lsmi_log *log, struct base_err *err)
+{
+    struct replay r = {.log = log};
+    base_buf_init(&r.cancelled, SIZE_MAX / 2);
+    int rc = verify_all(&r, err);
+    lsmi_record_file_fini(&r.file);
+    base_buf_fini(&r.cancelled);
+    return rc;
+}
+
+/* Handles every record that verifies. After one that does not, each aligned offset is tried. */
+static int salvage_segments(struct replay *r, struct base_err *err)
+{
+    const uint64_t low = r->log->low;
+    int rc = BASE_OK;
+    for (struct lsmi_segment *segment = r->log->oldest; segment && !rc; segment = segment->next) {
+        rc = segment_open(r, segment, err);
+        if (rc == BASE_E_CORRUPT || rc == BASE_E_NOTFOUND) { /* the seed was in its header */
+            rc = BASE_OK;
+            continue;
+        }
+        uint64_t offset = segment->id == low >> 32 ? (uint32_t)low : LSMI_SEGMENT_START;
+        while (rc == BASE_OK && offset < segment->size) {
+            struct lsm_record record;
+            uint64_t size = 0;
+            rc = lsmi_record_file_get(&r->file, segment->seed, offset, &record, &size, err);
+            if (rc == BASE_OK && size)
+                rc = record_handle(r, lsmi_position(segment->id, offset), &record, err);
+            offset += size ? size : LSMI_RECORD_ALIGN;
+        }
+    }
+    return rc;
+}
+
+int lsmi_log_salvage(struct lsmi_log *log, const struct lsmi_log_sink *sink, uint64_t min,
+                     uint64_t *end, struct base_err *err)
+{
+    struct replay r = {.log = log};
+    uint64_t id = (min > log->low ? min : log->low) >> 32;
+    for (const struct lsmi_segment *segment = log->oldest; segment; segment = segment->next)
+        id = segment->id > id ? segment->id : id;
+    *end = lsmi_position(id + 1, LSMI_SEGMENT_START);
+    base_buf_init(&r.cancelled, SIZE_MAX / 2);
+    int rc = salvage_segments(&r, err); /* collects the cancellations */
+    r.sink = sink;
+    if (rc == BASE_OK)
+        rc = salvage_segments(&r, err);
+    lsmi_record_file_fini(&r.file);
+    base_buf_fini(&r.cancelled);
+    return rc;
+}
+
+int lsmi_log_abandon(struct lsmi_log *log, uint64_t end, struct base_err *err)
+{
+    BASE_ASSERT(!log->replayed && !log->read_only);
+    log->low = end;
+    return remove_unneeded(log, err);
 }

@@ -13,6 +13,7 @@
 #include "base/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
+#include "lsm/sstable/salvage.h"
 #include "lsm/sstable/sink.h"
 
 struct lsmi_compaction {
@@ -20,6 +21,7 @@ struct lsmi_compaction {
     struct base_source *merge;
     struct lsmi_sst_source *sources; /* input_count */
     size_t input_count;
+    const struct lsmi_walk *salvage; /* not NULL: it is read instead of `sources` */
     struct base_read all;
     int64_t truncated_us;            /* INT64_MIN: nothing in the inputs is under a truncation */
     const struct lsm_tokens *tokens; /* NULL: all; those behind the partition at hand are gone */
@@ -168,9 +170,10 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
     size_t opened = 0;
     while (!rc && opened < c->input_count) {
         struct lsmi_sst_source *src = &c->sources[opened];
-        rc = lsmi_sst_source_init_scan(src, config->inputs[opened], &c->all, err);
-        if (!rc)
-            sources[opened++] = &src->source;
+        sources[opened] = &src->source;
+        rc = config->salvage ? lsmi_salvage_source_open(config->salvage, &sources[opened], err)
+                             : lsmi_sst_source_init_scan(src, config->inputs[opened], &c->all, err);
+        opened += !rc;
     }
     if (rc) {
         while (opened > 0) {
@@ -227,6 +230,7 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
     c->tokens = config->tokens;
     c->token_count = config->token_count;
     c->beside = config->beside;
+    c->salvage = config->salvage;
     c->sources = calloc(config->input_count + 1, sizeof *c->sources);
     int rc = c->sources ? BASE_OK : fail(BASE_E_NOMEM, err);
     if (!rc) {
@@ -245,7 +249,7 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
 
 uint64_t lsmi_compaction_bytes_moved(const struct lsmi_compaction *c)
 {
-    uint64_t moved = 0;
+    uint64_t moved = c->salvage ? c->salvage->offset : 0;
     for (size_t i = 0; i < c->input_count; i++)
         moved += lsmi_sst_source_position(&c->sources[i]);
     return moved;

@@ -8,6 +8,7 @@
 struct base_gone_column;
 struct lsm_sstable;
 struct lsmi_sink;
+struct lsmi_walk;
 
 struct base_err;
 struct lsm_sstable_info;
@@ -19,6 +20,9 @@ struct lsmi_compaction_config {
     struct lsmi_sst_params out;
     struct lsm_sstable *const *inputs; /* acquired by the compaction */
     size_t input_count;
+    /* Not NULL: the only input is read through this walk, which skips unreadable blocks. Borrowed
+     * until close. */
+    struct lsmi_walk *salvage;
     int64_t now_s, gc_before_s;
     int64_t (*overlap_ts)(void *ctx, struct base_slice pkey);
     void *ctx;

@@ -113,11 +113,47 @@ static int memtable_open(struct by_term *c, struct input *in, struct base_err *e
     return rc == BASE_OK ? memtable_next(c, in, err) : rc;
 }
 
-static int component_failed(struct by_term *c, struct input *in, int rc)
+static int scan_next(struct by_term *c, struct input *in, struct base_err *err)
 {
-    if (rc == BASE_E_CORRUPT && c->config.damaged)
-        c->config.damaged(c->config.ctx, in->sst, in->component);
+    int rc = lsmi_index_scan_next(in->scan, &in->row_key, err);
+    if (rc == BASE_OK && in->row_key.len && is_behind(c, in->row_key))
+        in->row_key.len = 0;
     return rc;
+}
+
+/* Makes `in` a scan of a part that has no index, positioned after the last row key returned. */
+static int scan_open(struct by_term *c, struct input *in, struct lsmi_memtable *mt,
+                     const uint64_t *seq, struct lsm_sstable *sst, struct base_err *err)
+{
+    struct lsmi_index_scan_config config = {
+        .memtable = mt,
+        .sst = sst,
+        .seq = seq,
+        .indexer = c->config.indexer,
+        .index = c->config.index,
+        .term = c->config.term,
+        .cmd = c->config.cmd,
+    };
+    int rc = lsmi_index_scan_open(&config, &in->scan, err);
+    if (rc != BASE_OK || !in->scan)
+        return rc;
+    do
+        rc = scan_next(c, in, err);
+    while (rc == BASE_OK && in->row_key.len &&
+           base_slice_compare(in->row_key, base_buf_view(&c->last)) <= 0);
+    return rc;
+}
+
+/* A corrupt index file is rebuilt in the background; this read continues by scanning the
+ * SSTable. */
+static int component_failed(struct by_term *c, struct input *in, int rc, struct base_err *err)
+{
+    if (rc != BASE_E_CORRUPT)
+        return rc;
+    if (c->config.damaged)
+        c->config.damaged(c->config.ctx, in->sst, in->component);
+    base_err_clear(err);
+    return c->config.built_only ? BASE_OK : scan_open(c, in, NULL, NULL, in->sst, err);
 }
 
 static int component_next(struct by_term *c, struct input *in, struct base_err *err)
@@ -126,7 +162,7 @@ static int component_next(struct by_term *c, struct input *in, struct base_err *
     in->row_key = (struct base_slice){0};
     int rc = in->source.source.ops->next(&in->source.source, &item, err);
     if (rc != BASE_OK)
-        return component_failed(c, in, rc);
+        return component_failed(c, in, rc, err);
     if (item.kind == BASE_ITEM_ROW && !is_behind(c, item.ckey))
         in->row_key = item.ckey;
     return BASE_OK;
@@ -139,42 +175,12 @@ static int component_open(struct by_term *c, struct input *in, struct base_err *
         return BASE_OK;
     int rc = lsmi_sst_source_init(&in->source, in->component, &c->cmd, err);
     if (rc != BASE_OK)
-        return component_failed(c, in, rc);
+        return component_failed(c, in, rc, err);
     in->source_open = true;
     rc = in->source.source.ops->partition(&in->source.source, &partition, err);
     if (rc != BASE_OK)
-        return component_failed(c, in, rc);
+        return component_failed(c, in, rc, err);
     return partition.pkey.len ? component_next(c, in, err) : BASE_OK;
-}
-
-static int scan_next(struct by_term *c, struct input *in, struct base_err *err)
-{
-    int rc = lsmi_index_scan_next(in->scan, &in->row_key, err);
-    if (rc == BASE_OK && in->row_key.len && is_behind(c, in->row_key))
-        in->row_key.len = 0;
-    return rc;
-}
-
-/* Of a part that has no index. */
-static int scan_open(struct by_term *c, struct lsmi_memtable *mt, const uint64_t *seq,
-                     struct lsm_sstable *sst, struct base_err *err)
-{
-    struct lsmi_index_scan_config config = {
-        .memtable = mt,
-        .sst = sst,
-        .seq = seq,
-        .indexer = c->config.indexer,
-        .index = c->config.index,
-        .term = c->config.term,
-        .cmd = c->config.cmd,
-    };
-    struct lsmi_index_scan *scan;
-    int rc = lsmi_index_scan_open(&config, &scan, err);
-    if (rc != BASE_OK || !scan)
-        return rc;
-    struct input *in = &c->inputs[c->count++];
-    in->scan = scan;
-    return scan_next(c, in, err);
 }
 
 static int input_next(struct by_term *c, struct input *in, struct base_err *err)
@@ -218,7 +224,7 @@ static int add_memtable(struct by_term *c, struct lsmi_memtable *mt, const uint6
     }
     if (c->config.built_only || lsmi_memtable_size(mt) == 0)
         return BASE_OK;
-    return scan_open(c, mt, seq, NULL, err);
+    return scan_open(c, &c->inputs[c->count++], mt, seq, NULL, err);
 }
 
 static int add_sstable(struct by_term *c, struct lsm_sstable *sst, struct base_err *err)
@@ -226,7 +232,8 @@ static int add_sstable(struct by_term *c, struct lsm_sstable *sst, struct base_e
     uint32_t id = base_indexer_id(c->config.indexer, c->config.index);
     struct lsm_sstable *component = lsmi_component_find(sst, id);
     if (!component)
-        return c->config.built_only ? BASE_OK : scan_open(c, NULL, NULL, sst, err);
+        return c->config.built_only ? BASE_OK
+                                    : scan_open(c, &c->inputs[c->count++], NULL, NULL, sst, err);
     struct input *in = &c->inputs[c->count++];
     in->sst = sst;
     in->component = component;

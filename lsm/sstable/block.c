@@ -211,6 +211,22 @@ int lsmi_block_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf
     return BASE_OK;
 }
 
+int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i, bool *longer)
+{
+    struct record r = get_record(b, &b->keys, i);
+    const uint8_t *head = b->keys.heads + (size_t)i * LSMI_HEAD_LEN;
+    uint8_t token[8] = {0};
+    size_t len = b->prefix.len + r.suffix_len;
+    for (size_t k = 0; k < len && k < sizeof token; k++) {
+        size_t in_suffix = k - b->prefix.len;
+        token[k] = k < b->prefix.len           ? b->prefix.data[k]
+                   : in_suffix < LSMI_HEAD_LEN ? head[in_suffix]
+                                               : r.rest[in_suffix - LSMI_HEAD_LEN];
+    }
+    *longer = len > sizeof token;
+    return base_token_get(token);
+}
+
 static bool get_deletion(struct base_reader *in, struct base_deletion *d)
 {
     uint64_t ts, local_s;

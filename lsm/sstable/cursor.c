@@ -111,13 +111,9 @@ static int fill_window(struct lsmi_sst_cursor *c, const char *section, uint64_t 
         c->window = window;
         c->window_cap = cap;
     }
-    size_t got;
-    int rc = base_file_read(c->sst->file, offset, c->window, len, &got, err);
+    int rc = lsmi_sst_read(c->sst, section, offset, c->window, len, err);
     if (rc)
-        return base_err_wrap(err, rc, "sstable %s: %s at offset %llu", c->sst->path, section,
-                             (unsigned long long)offset);
-    if (got < len)
-        return lsmi_sst_corrupt(c->sst, section, offset + got, "the file is cut short", err);
+        return rc;
     c->window_at = offset;
     c->window_len = len;
     return BASE_OK;
@@ -180,7 +176,10 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
         uint64_t from = offset, upto = offset + len;
         if (direction)
             read_ahead(c, direction, &from, &upto);
-        rc = fill_window(c, level ? "index block" : "data block", from, (size_t)(upto - from), err);
+        const char *section = level ? "index block" : "data block";
+        rc = fill_window(c, section, from, (size_t)(upto - from), err);
+        if (rc == BASE_E_CORRUPT && upto - from > len) /* the fault may be in a neighbour */
+            rc = fill_window(c, section, offset, len, err);
     }
     if (!rc)
         rc = lsmi_sst_block_from(c->sst, level, offset,
@@ -217,6 +216,35 @@ int lsmi_cursor_fetch_for(struct lsmi_sst_cursor *c, struct base_slice key, stru
             lsmi_block_unpin(at);
         at = *out;
     }
+    if (rc == BASE_E_CORRUPT)
+        lsmi_sst_report(c->sst, base_token_get(key.data), base_token_get(key.data), err);
+    return rc;
+}
+
+void lsmi_cursor_get_tokens(const struct lsmi_sst_cursor *c, uint32_t level, int64_t *first,
+                            int64_t *last)
+{
+    bool longer;
+    *first = lsmi_index_token(c->path[level - 1].block, c->path[level - 1].at, &longer);
+    *last = c->sst->info.token_max;
+    for (; level <= c->sst->footer.levels; level++) {
+        const struct lsmi_sst_step *step = &c->path[level - 1];
+        if (step->at + 1 < step->block->keys.count) {
+            *last = lsmi_index_token(step->block, step->at + 1, &longer);
+            *last -= !longer && *last > *first;
+            break;
+        }
+    }
+}
+
+int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
+                       struct base_err *err)
+{
+    int64_t first, last;
+    if (rc == BASE_E_CORRUPT) {
+        lsmi_cursor_get_tokens(c, level, &first, &last);
+        lsmi_sst_report(c->sst, first, last, err);
+    }
     return rc;
 }
 
@@ -232,7 +260,7 @@ static int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err 
     struct lsmi_block *block;
     int rc = fetch_block(c, 0, offset, len, direction, &block, err);
     if (rc)
-        return rc;
+        return lsmi_cursor_report(c, 1, rc, err);
     leave_data(c);
     c->data = block;
     return BASE_OK;
@@ -251,7 +279,7 @@ static int fetch_index(struct lsmi_sst_cursor *c, uint32_t level, struct base_er
     struct lsmi_block *block;
     int rc = fetch_block(c, level - 1, offset, len, 0, &block, err);
     if (rc)
-        return rc;
+        return lsmi_cursor_report(c, level, rc, err);
     lsmi_block_unpin(child->block);
     child->block = block;
     return BASE_OK;

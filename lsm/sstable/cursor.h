@@ -80,6 +80,12 @@ BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *m
 /* May the next (+1) block hold keys <= c->target, or the previous (-1) keys >= it? False: surely
  * not. */
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction);
+/* Returns the tokens [first, last] that the child at path[level - 1] can hold. */
+void lsmi_cursor_get_tokens(const struct lsmi_sst_cursor *c, uint32_t level, int64_t *first,
+                            int64_t *last);
+/* If rc is CORRUPT, reports that child to the SSTable's owner (lsmi_sst_report). Returns rc. */
+int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
+                       struct base_err *err);
 /* The data block where `key` belongs, pinned, the cursor staying where it is. */
 BASE_MUST int lsmi_cursor_fetch_for(struct lsmi_sst_cursor *c, struct base_slice key,
                                     struct lsmi_block **out, struct base_err *err);

@@ -124,6 +124,11 @@ struct lsmi_component {
 };
 
 struct lsm_sstable {
+    /* Set by the owner before the SSTable is shared; may be NULL. See lsmi_sst_report. */
+    void (*on_corrupt)(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
+                       struct base_err *err);
+    void *owner;
+    _Atomic int health; /* the owner's (enum lsmi_health); initially 0 */
     _Atomic uint32_t refs;
     _Atomic bool removed; /* remove the file with the last reference */
     struct base_fs *fs;
@@ -151,6 +156,20 @@ struct lsm_sstable {
 BASE_MUST int lsmi_sst_open_damaged(struct base_fs *fs, const char *path, struct lsm_sstable **out,
                                     struct base_err *metadata, struct base_err *root,
                                     struct base_err *err);
+/* Makes a stand-in for an SSTable that is missing or cannot be opened. Sources find nothing in it,
+ * but a walk (salvage.h) searches the file for blocks. `known` gives id, table_id, host_id,
+ * file_size, token_min and token_max. */
+BASE_MUST int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
+                                     const struct lsm_sstable_info *known, struct lsm_sstable **out,
+                                     struct base_err *err);
+/* Returns the salt of the SSTable with this table_id, host_id and id. */
+uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info);
+/* Notifies the owner that the tokens [first, last] cannot be read, or, with first > last, of a
+ * fault that hides no data. `err` (may be NULL) holds the cause; the owner may add to its text. */
+void lsmi_sst_report(struct lsm_sstable *sst, int64_t first, int64_t last, struct base_err *err);
+/* Reads exactly `len` bytes. A short file and an I/O error that repeats are CORRUPT. */
+BASE_MUST int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset,
+                            void *buf, size_t len, struct base_err *err);
 /* "sstable <path>: <section> at offset <offset>: <what>". */
 int lsmi_sst_corrupt(const struct lsm_sstable *sst, const char *section, uint64_t offset,
                      const char *what, struct base_err *err);

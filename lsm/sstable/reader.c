@@ -24,13 +24,23 @@ int lsmi_sst_corrupt(const struct lsm_sstable *sst, const char *section, uint64_
                         section, (unsigned long long)offset, what);
 }
 
+void lsmi_sst_report(struct lsm_sstable *sst, int64_t first, int64_t last, struct base_err *err)
+{
+    if (sst->on_corrupt)
+        sst->on_corrupt(sst->owner, sst, first, last, err);
+}
+
 /* Frames. */
 
-static int read_exactly(struct lsm_sstable *sst, const char *section, uint64_t offset, void *buf,
-                        size_t len, struct base_err *err)
+int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset, void *buf,
+                  size_t len, struct base_err *err)
 {
     size_t got;
-    int rc = base_file_read(sst->file, offset, buf, len, &got, err);
+    int rc = base_file_read(sst->file, offset, buf, len, &got, NULL);
+    if (rc)
+        rc = base_file_read(sst->file, offset, buf, len, &got, err);
+    if (rc == BASE_E_IO)
+        rc = BASE_E_CORRUPT;
     if (rc)
         return base_err_wrap(err, rc, "sstable %s: %s at offset %llu", sst->path, section,
                              (unsigned long long)offset);
@@ -137,7 +147,7 @@ int lsmi_sst_read_section(struct lsm_sstable *sst, const char *section, uint64_t
     *out_len = 0;
     uint8_t *bytes = malloc(len), *unpacked = NULL;
     struct lsmi_frame frame;
-    int rc = bytes ? read_exactly(sst, section, offset, bytes, len, err)
+    int rc = bytes ? lsmi_sst_read(sst, section, offset, bytes, len, err)
                    : base_err_set(err, BASE_E_NOMEM, "sstable %s: %s: out of memory", sst->path,
                                   section);
     const char *wrong = NULL;
@@ -173,7 +183,7 @@ static int read_footer(struct lsm_sstable *sst, struct base_err *err)
     if (rc)
         return base_err_wrap(err, rc, "sstable %s", sst->path);
     size_t len = size < sizeof tail ? (size_t)size : sizeof tail;
-    rc = read_exactly(sst, "footer", size - len, tail, len, err);
+    rc = lsmi_sst_read(sst, "footer", size - len, tail, len, err);
     if (rc)
         return rc;
     rc = lsmi_footer_decode(base_slice(tail, len), size, &sst->footer, err);
@@ -212,7 +222,7 @@ static int read_root(struct lsm_sstable *sst, struct base_err *err)
     uint8_t *bytes = malloc(f->root_len);
     if (!bytes)
         return base_err_set(err, BASE_E_NOMEM, "sstable %s: index root: out of memory", sst->path);
-    int rc = read_exactly(sst, "index root", f->root_offset, bytes, f->root_len, err);
+    int rc = lsmi_sst_read(sst, "index root", f->root_offset, bytes, f->root_len, err);
     if (!rc)
         rc = lsmi_sst_block_from(sst, f->levels, f->root_offset, base_slice(bytes, f->root_len),
                                  NULL, &sst->root, err);
@@ -244,18 +254,26 @@ static void free_sst(struct lsm_sstable *sst)
     free(sst);
 }
 
-static int open_footer(struct base_fs *fs, const char *path, struct lsm_sstable **out,
-                       struct base_err *err)
+static struct lsm_sstable *sst_new(struct base_fs *fs, const char *path)
 {
-    *out = NULL;
     struct lsm_sstable *sst = calloc(1, sizeof *sst);
     if (!sst || !(sst->path = strdup(path))) {
         free(sst);
-        return base_err_set(err, BASE_E_NOMEM, "sstable %s: out of memory", path);
+        return NULL;
     }
     atomic_init(&sst->refs, 1);
     pthread_mutex_init(&sst->components_lock, NULL);
     sst->fs = fs;
+    return sst;
+}
+
+static int open_footer(struct base_fs *fs, const char *path, struct lsm_sstable **out,
+                       struct base_err *err)
+{
+    *out = NULL;
+    struct lsm_sstable *sst = sst_new(fs, path);
+    if (!sst)
+        return base_err_set(err, BASE_E_NOMEM, "sstable %s: out of memory", path);
     int rc = base_fs_open(fs, path, BASE_OPEN_READ, &sst->file, err);
     if (!rc)
         rc = read_footer(sst, err);
@@ -301,6 +319,32 @@ int lsmi_sst_open_damaged(struct base_fs *fs, const char *path, struct lsm_sstab
     if (!rc)
         (void)!read_root(*out, root);
     return rc;
+}
+
+int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
+                           const struct lsm_sstable_info *known, struct lsm_sstable **out,
+                           struct base_err *err)
+{
+    struct lsm_sstable *sst = sst_new(fs, path);
+    *out = NULL;
+    if (!sst)
+        return base_err_no_memory(err, path);
+    sst->root = lsmi_block_new(0);
+    int rc = sst->root ? base_fs_open(fs, path, BASE_OPEN_READ, &sst->file, err)
+                       : base_err_no_memory(err, path);
+    if (rc && rc != BASE_E_NOTFOUND) {
+        free_sst(sst);
+        return rc;
+    }
+    sst->info = *known;
+    sst->info.ts_min = INT64_MIN;
+    /* Any part of the file may hold data blocks. */
+    sst->footer = (struct lsmi_footer){.salt = lsmi_sst_salt(known),
+                                       .index_offset = known->file_size,
+                                       .root_offset = known->file_size,
+                                       .levels = 1};
+    *out = sst;
+    return BASE_OK;
 }
 
 struct lsm_sstable *lsmi_sst_acquire(struct lsm_sstable *sst)
@@ -379,8 +423,11 @@ static const struct lsmi_filter *filter_of(struct lsm_sstable *sst)
                        *expected = NULL;
     if (BASE_LIKELY(filter != NULL))
         return filter;
-    if (lsmi_sst_read_filter(sst, &filter,
-                             NULL)) /* then the blocks are read, and name their own damage */
+    struct base_err cause;
+    int rc = lsmi_sst_read_filter(sst, &filter, &cause);
+    if (rc == BASE_E_CORRUPT)
+        lsmi_sst_report(sst, INT64_MAX, INT64_MIN, &cause);
+    if (rc) /* then the blocks are read, and name their own damage */
         filter = calloc(1, sizeof *filter);
     if (!filter)
         return NULL;

@@ -1,6 +1,5 @@
-/* Blocks as they lie in the file (runs.h): found by the index alone, and read in one go. Nothing of
- * them is looked at here; who gets them checks each. */
-#include "base/fs.h"
+/* Blocks as they lie in the file (runs.h): found by the index alone, and read in one go. Only their
+ * checksums are verified here, so that the store that has a corrupt block is the one to find it. */
 #include "base/type/key.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/cursor.h"
@@ -90,7 +89,6 @@ static int find(struct lsmi_sst_cursor *c, const struct lsm_tokens *span, uint64
 static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *run,
                    struct base_buf *out, struct base_err *err)
 {
-    size_t got = 0;
     int rc = base_buf_put_varint(out, file);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, sst->info.format_version);
@@ -111,14 +109,31 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *r
     if (rc != BASE_OK)
         return base_err_set(err, rc, "sstable %s: %llu bytes of data blocks: %s", sst->path,
                             (unsigned long long)run->len, base_err_words(rc));
-    rc = base_file_read(sst->file, run->offset, out->data + out->len, run->len, &got, err);
+    rc = lsmi_sst_read(sst, "data blocks", run->offset, out->data + out->len, run->len, err);
+    struct base_reader lens = base_reader(base_buf_view(&run->lens));
+    for (uint64_t at = 0, len; rc == BASE_OK && base_get_varint(&lens, &len); at += len) {
+        struct lsmi_frame frame;
+        const char *wrong = lsmi_frame_open(base_slice(out->data + out->len + at, len),
+                                            sst->footer.salt, run->offset + at, &frame);
+        if (wrong)
+            rc = lsmi_sst_corrupt(sst, "data block", run->offset + at, wrong, err);
+    }
     if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "sstable %s: data blocks at offset %llu", sst->path,
-                             (unsigned long long)run->offset);
-    if (got < run->len)
-        return lsmi_sst_corrupt(sst, "data blocks", run->offset, "the file is cut short", err);
+        return rc;
     out->len += run->len;
     return BASE_OK;
+}
+
+/* Reads the span block by block, which reports the first corrupt block of the run. */
+static void report_run(struct lsmi_sst_cursor *c, const struct lsm_tokens *span,
+                       const struct found *run, struct base_err *err)
+{
+    struct base_buf none = {0};
+    bool moved = true;
+    c->scan = true; /* the cache may still have an intact copy */
+    int rc = seek(c, &(struct lsmi_run_place){.key = &none}, span, err);
+    while (rc == BASE_OK && moved && c->data->offset + c->data->frame_len < run->offset + run->len)
+        rc = lsmi_cursor_move(c, 1, &moved, err);
 }
 
 /* One run, at most; place goes behind it. */
@@ -135,6 +150,8 @@ static int read_run(struct lsmi_sst_cursor *c, uint64_t file, const struct lsm_t
         rc = find(c, &tokens[place->span], place->upto, size_max, &run, &why, err);
     if (rc == BASE_OK && run.count) {
         rc = put_run(c->sst, file, &run, out, err);
+        if (rc == BASE_E_CORRUPT)
+            report_run(c, &tokens[place->span], &run, err);
         place->upto = run.offset + run.len;
     }
     if (rc == BASE_OK && why == FULL && put_first_key(c, place->key) != BASE_OK)

@@ -38,7 +38,8 @@ static int out_of_memory(const struct lsmi_sst_cursor *c, int rc, struct base_er
 
 static int damaged(const struct lsmi_sst_cursor *c, const char *what, struct base_err *err)
 {
-    return lsmi_sst_corrupt(c->sst, "data block", c->data->offset, what, err);
+    int rc = lsmi_sst_corrupt(c->sst, "data block", c->data->offset, what, err);
+    return lsmi_cursor_report(c, 1, rc, err);
 }
 
 /* Where we stand in a partition. */
@@ -423,6 +424,19 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
     return BASE_OK;
 }
 
+/* Tests by the index whether the next block can hold tokens of the command. A scan that ends before
+ * a corrupt block must not read it. */
+static bool range_continues(const struct lsmi_sst_cursor *c)
+{
+    bool longer;
+    for (uint32_t level = 1; level <= c->sst->footer.levels; level++) {
+        const struct lsmi_sst_step *step = &c->path[level - 1];
+        if (step->at + 1 < step->block->keys.count)
+            return lsmi_index_token(step->block, step->at + 1, &longer) <= c->cmd->token_upto;
+    }
+    return false;
+}
+
 static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
                          struct base_err *err)
 {
@@ -442,10 +456,10 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
     if (rc)
         return rc;
     if (part == c->data->keys.count) {
-        bool moved;
+        bool moved = false;
         if (lsmi_block_continues(c->data))
             return damaged(c, "the index leads past the end of a partition", err);
-        if ((rc = lsmi_cursor_move(c, 1, &moved, err)))
+        if (range_continues(c) && (rc = lsmi_cursor_move(c, 1, &moved, err)))
             return rc;
         if (!moved) {
             c->state = LSMI_SST_END;

@@ -600,6 +600,15 @@ static void free_writer(struct lsmi_sst_writer *w)
     free(w);
 }
 
+uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info)
+{
+    uint8_t identity[40];
+    memcpy(identity, info->table_id.b, 16);
+    memcpy(identity + 16, info->host_id.b, 16);
+    base_put_le64(identity + 32, info->id);
+    return base_checksum(identity, sizeof identity);
+}
+
 static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *params)
 {
     struct lsm_sstable_info *info = &w->info;
@@ -615,11 +624,7 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
     info->pending_repair = params->pending_repair;
     info->compressor = params->compressor;
     info->level = params->level;
-    uint8_t identity[40];
-    memcpy(identity, params->table_id.b, 16);
-    memcpy(identity + 16, params->host_id.b, 16);
-    base_put_le64(identity + 32, params->id);
-    w->footer.salt = base_checksum(identity, sizeof identity);
+    w->footer.salt = lsmi_sst_salt(info);
     lsmi_count_begin(&w->count, info);
 }
 

@@ -51,6 +51,8 @@ static int print_edit(struct records *r, struct base_slice payload)
         [LSM_EDIT_FLUSHED] = "flushed", [LSM_EDIT_DROP] = "drop",
         [LSM_EDIT_LOG_LOW] = "log_low", [LSM_EDIT_NEXT_ID] = "next_id",
         [LSM_EDIT_LATER] = "later",     [LSM_EDIT_REPAIRED] = "repaired",
+        [LSM_EDIT_FENCE] = "fence",     [LSM_EDIT_UNFENCE] = "unfence",
+        [LSM_EDIT_BOUNDS] = "bounds",
     };
     struct nodei_line *line = &r->in->rows.line;
     struct base_reader in = base_reader(payload);
@@ -75,6 +77,14 @@ static int print_edit(struct records *r, struct base_slice payload)
         case LSM_EDIT_REPAIRED:
             nodei_line_u64(line, "sstable", edit.number);
             break;
+        case LSM_EDIT_FENCE:
+        case LSM_EDIT_BOUNDS:
+            if (edit.number)
+                nodei_line_u64(line, "sstable", edit.number);
+            nodei_line_i64(line, "first_token", edit.first);
+            nodei_line_i64(line, "last_token", edit.last);
+            break;
+        case LSM_EDIT_UNFENCE:
         case LSM_EDIT_LATER:
         case LSM_EDIT_DROP:
             break;
@@ -82,7 +92,8 @@ static int print_edit(struct records *r, struct base_slice payload)
         if (edit.kind == LSM_EDIT_ADD)
             nodei_line_u64(line, "size", edit.file_size);
         if (edit.kind == LSM_EDIT_ADD || edit.kind == LSM_EDIT_FLUSHED ||
-            edit.kind == LSM_EDIT_DROP)
+            edit.kind == LSM_EDIT_DROP || edit.kind == LSM_EDIT_FENCE ||
+            edit.kind == LSM_EDIT_UNFENCE)
             nodei_rows_put_table(&r->in->rows, edit.table);
         rc = nodei_line_end(line, r->in->err);
     }

@@ -11,7 +11,7 @@
 #include "tests/sim/world.h"
 
 #include "base/row/read.h"
-#include "lsm/lsm.h"
+#include "lsm/fence.h"
 
 #define FILES_MAX 64
 #define EDGE 96 /* every byte this near to a file's begin and end is flipped */
@@ -113,8 +113,33 @@ static void verify_sstable(struct world *w, const char *path)
     check_named(w, path, rc, "verify");
 }
 
+static void count_loss(void *ctx, const struct lsm_fence *fence)
+{
+    (void)fence;
+    ++*(uint64_t *)ctx;
+}
+
+/* A flipped bit in an SSTable costs at most one range, and `scrub` lifts its fence. If it reports
+ * no loss, the store must equal the model. Returns the number of ranges lost. */
+static uint64_t scrub_tables(struct world *w, const char *path)
+{
+    struct lsm_verify_report report = {0};
+    uint64_t lost = 0;
+    for (size_t i = 0; i <= w->options.table_count; i++)
+        WORLD_OK(w, lsm_scrub(w->store, w->tables[i].desc.id, NULL, &report, count_loss, &lost,
+                              &w->err));
+    if (lost > 1 || lsm_fences_list(w->store, NULL, 0))
+        world_fail(w, "scrub of %s lost %" PRIu64 " ranges or left a fence", path, lost);
+    if (sim_fs_bytes(w->fs, path).data)
+        world_fail(w, "scrub has kept the corrupt file %s", path);
+    for (size_t i = 0; i <= w->options.table_count && !lost; i++)
+        if (!read_table(w, &w->tables[i], path, i % 2))
+            world_fail(w, "a read fails after a scrub of %s", path);
+    return lost;
+}
+
 struct flip_counts {
-    uint64_t flips, refused, read_errors, harmless;
+    uint64_t flips, refused, read_errors, harmless, ranges_lost;
 };
 
 /* One flip, in a copy of the store; the model is only read. */
@@ -141,12 +166,12 @@ static void flip_one(struct world *w, const char *path, uint64_t offset, unsigne
         counts->read_errors += !ok;
         counts->harmless += ok;
         if (offset % 4 == 0) { /* a compaction of damaged files loses nothing and spreads nothing */
-            rc = lsm_compact(w->store, NULL, NULL, &w->err);
-            if (rc != BASE_OK)
-                check_named(w, path, rc, "a compaction");
+            WORLD_OK(w, lsm_compact(w->store, NULL, NULL, &w->err));
             for (size_t i = 0; i <= w->options.table_count; i++)
                 read_table(w, &w->tables[i], path, offset % 3);
         }
+        if (strstr(path, ".sst") && offset % 3 == 0)
+            counts->ranges_lost += scrub_tables(w, path);
         (void)!world_close(w, UINT64_MAX, NULL);
     }
     if (sim_fs_open_files(w->fs))
@@ -193,9 +218,10 @@ int main(int argc, char **argv)
             if (at < EDGE || at + EDGE >= files->size[i] || at % stride == 0)
                 flip_one(w, files->path[i], at, (unsigned)((at + at / 8) % 8), &counts);
         printf("  %-32s %8" PRIu64 " bytes: %" PRIu64 " flips: %" PRIu64
-               " refused at open, %" PRIu64 " named by a read, %" PRIu64 " harmless\n",
+               " refused at open, %" PRIu64 " named by a read, %" PRIu64 " harmless, %" PRIu64
+               " ranges lost by scrub\n",
                files->path[i], files->size[i], counts.flips, counts.refused, counts.read_errors,
-               counts.harmless);
+               counts.harmless, counts.ranges_lost);
         fflush(stdout);
     }
     world_fini(w);

@@ -1,5 +1,5 @@
 /* The store against the plain model: random writes, reads, flushes, compactions, restarts,
- * crashes, truncations, schema changes and transactions, with time moving on. Without it a merge
+ * crashes, truncations, corrupt files, schema changes and transactions, with time moving on. Without it a merge
  * that forgets a tombstone, a flush that loses a race with a write or a replay that skips a
  * record would pass every unit test.
  *
@@ -15,7 +15,7 @@
 
 #include "base/row/read.h"
 #include "base/schema/schema.h"
-#include "lsm/lsm.h"
+#include "lsm/fence.h"
 
 #define READERS_MAX 4
 #define OVERLAY_SEQ (UINT64_C(1) << 62)
@@ -23,7 +23,7 @@
 struct run {
     struct world w;
     struct reader readers[READERS_MAX]; /* held open across other operations; source NULL: free */
-    uint64_t writes, reads, rows_read, crashes, reopens, overlays, truncates, drops;
+    uint64_t writes, reads, rows_read, crashes, reopens, overlays, truncates, drops, fences;
     uint64_t flushes, compactions; /* of stores that are closed by now */
 };
 
@@ -226,6 +226,110 @@ static void op_maintain(struct run *run, unsigned what)
     }
 }
 
+/* Corruption. */
+
+enum { CORRUPT_EVERY_OPS = 500, PATH_LEN_MAX = 128 };
+static const struct lsm_tokens all_tokens = {INT64_MIN, INT64_MAX};
+
+struct victim {
+    struct world *w;
+    char path[PATH_LEN_MAX];
+    uint64_t size, candidates;
+};
+
+static void draw_victim(void *ctx, const char *path, uint64_t size)
+{
+    struct victim *v = ctx;
+    if (strstr(path, ".sst") && rng_one_in(&v->w->rng, ++v->candidates)) {
+        snprintf(v->path, sizeof v->path, "%s", path);
+        v->size = size;
+    }
+}
+
+/* Returns the table of the SSTable, or NULL if it is not one that the model has. */
+static struct world_table *find_owner(struct world *w, const char *path)
+{
+    struct lsm_sstable *sst;
+    struct lsm_sstable_info info;
+    WORLD_OK(w, lsm_sstable_open_file(sim_fs_port(w->fs), path, &sst, &w->err));
+    lsm_sstable_get_info(sst, &info);
+    lsm_sstable_close(sst);
+    for (size_t i = 1; i <= w->options.table_count; i++)
+        if (w->tables[i].model && base_uuid_equal(w->tables[i].desc.id, info.table_id))
+            return &w->tables[i];
+    return NULL;
+}
+
+/* Exports the whole table as one piece, which plays the part of another replica. */
+static void export_table(struct world *w, struct base_uuid id, struct base_buf *piece)
+{
+    struct lsm_export_info info;
+    struct base_buf next;
+    base_buf_init(&next, 1 << 20);
+    WORLD_OK(w, lsm_export_open(w->store, id, &all_tokens, 1, NULL, &info, &w->err));
+    WORLD_OK(w, lsm_export_read(w->store, info.number, base_slice(NULL, 0), 1 << 29, piece, &next,
+                                &w->err));
+    lsm_export_close(w->store, info.number);
+    base_buf_fini(&next);
+}
+
+static void damage_file(struct world *w, const struct victim *v)
+{
+    struct base_file *file;
+    uint64_t kind = rng_below(&w->rng, 10);
+    for (uint64_t n = kind ? 1 + rng_below(&w->rng, 4) : 0; n > 0; n--)
+        (void)!sim_fs_flip(w->fs, v->path, rng_below(&w->rng, v->size), 0);
+    if (kind == 0) {
+        WORLD_OK(w, base_fs_remove(sim_fs_port(w->fs), v->path, &w->err));
+    } else if (kind <= 2) {
+        WORLD_OK(w, base_fs_open(sim_fs_port(w->fs), v->path, BASE_OPEN_WRITE, &file, &w->err));
+        WORLD_OK(w, base_file_truncate(file, rng_below(&w->rng, v->size), &w->err));
+        base_file_close(file);
+    }
+}
+
+/* Corrupts an SSTable and restores only the fenced ranges. The store must then equal the model, so
+ * a fence that is too narrow fails, and so does a salvage that loses or invents a deletion. */
+static void op_corrupt(struct run *run)
+{
+    struct world *w = &run->w;
+    struct victim v = {.w = w};
+    struct lsm_verify_report report = {0};
+    struct lsm_fence fence;
+    struct base_buf piece;
+    close_readers(run);
+    WORLD_OK(w, world_flush_all(w, &w->err));
+    WORLD_OK(w, lsm_quiesce(w->store, &w->err));
+    sim_fs_walk(w->fs, draw_victim, &v);
+    struct world_table *t = v.candidates ? find_owner(w, v.path) : NULL;
+    if (!t)
+        return;
+    base_buf_init(&piece, 1 << 30);
+    export_table(w, t->desc.id, &piece);
+    damage_file(w, &v);
+    if (rng_chance(&w->rng, 50)) {
+        note_stats(run);
+        WORLD_OK(w, world_close(w, UINT64_MAX, &w->err));
+        WORLD_OK(w, world_open(w, &w->err));
+    }
+    WORLD_OK(w, lsm_verify(w->store, t->desc.id, NULL, &report, &w->err));
+    if (rng_chance(&w->rng, 50))
+        WORLD_OK(w, lsm_compact(w->store, t->handle, NULL, &w->err));
+    lsm_fences_salvage(w->store, t->desc.id);
+    WORLD_OK(w, lsm_quiesce(w->store, &w->err));
+    for (; lsm_fences_list(w->store, &fence, 1); run->fences++) {
+        struct lsm_tokens tokens = {fence.first - 1, fence.last};
+        uint64_t import;
+        WORLD_OK(w, lsm_import_open(w->store, t->desc.id, &tokens, 1, &import, &w->err));
+        WORLD_OK(w, lsm_import_take(w->store, import, base_buf_view(&piece), &w->err));
+        WORLD_OK(w, lsm_import_commit(w->store, import, &w->err));
+        WORLD_OK(w, lsm_fence_clear(w->store, t->desc.id, fence.id, &w->err));
+    }
+    base_buf_fini(&piece);
+    w->gen.now_us = atomic_load(&w->clock.wall_us);
+    world_check_all(w);
+}
+
 static void pass_time(struct world *w)
 {
     if (rng_one_in(&w->rng, 5000))
@@ -282,8 +386,9 @@ static void one_op(struct run *run)
     w->gen.now_us = atomic_load(&w->clock.wall_us); /* waiting may have moved it */
 }
 
-/* One seed; returns its fingerprint. */
-static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool quiet, FILE *trace)
+/* One seed; returns its fingerprint. Without `corrupts`, an old seed runs as it always did. */
+static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool corrupts, bool quiet,
+                         FILE *trace)
 {
     struct world_options o;
     struct run *run = calloc(1, sizeof *run);
@@ -295,8 +400,11 @@ static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool q
         world_options_print(&o, stdout);
     world_init(w, &o, trace);
     world_reopen(w);
-    for (w->op = 1; w->op <= ops; w->op++)
+    for (w->op = 1; w->op <= ops; w->op++) {
         one_op(run);
+        if (corrupts && w->op % CORRUPT_EVERY_OPS == 0)
+            op_corrupt(run);
+    }
     close_readers(run);
     world_check_all(w);
     note_stats(run);
@@ -306,10 +414,11 @@ static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool q
         printf("  %" PRIu64 " operations: %" PRIu64 " groups, %" PRIu64 " reads of %" PRIu64
                " rows, %" PRIu64 " transactions, %" PRIu64 " flushes, %" PRIu64
                " compactions, %" PRIu64 " restarts, %" PRIu64 " crashes, %" PRIu64
-               " truncations, %" PRIu64 " drops; %" PRIu64 " port calls, trace %016" PRIx64 "\n",
+               " truncations, %" PRIu64 " drops, %" PRIu64 " fences; %" PRIu64
+               " port calls, trace %016" PRIx64 "\n",
                ops, run->writes, run->reads, run->rows_read, run->overlays, run->flushes,
                run->compactions, run->reopens, run->crashes, run->truncates, run->drops,
-               w->trace.count, hash);
+               run->fences, w->trace.count, hash);
     fflush(stdout);
     world_fini(w);
     free(run);
@@ -327,11 +436,11 @@ int main(int argc, char **argv)
     if (!world_args_get(argc, argv, &a))
         return 2;
     for (size_t i = 0; i < BASE_COUNT(regressions) && !a.chosen && !a.canary; i++)
-        run_seed(regressions[i].seed, regressions[i].ops, a.canary, false, a.trace);
+        run_seed(regressions[i].seed, regressions[i].ops, a.canary, false, false, a.trace);
     for (uint64_t i = 0; i < a.runs; i++) {
-        uint64_t hash = run_seed(a.seed + i, a.ops, a.canary, false, a.trace);
+        uint64_t hash = run_seed(a.seed + i, a.ops, a.canary, !a.canary, false, a.trace);
         /* The first seed again: the same run, byte for byte. */
-        if (i == 0 && hash != run_seed(a.seed, a.ops, a.canary, true, NULL)) {
+        if (i == 0 && hash != run_seed(a.seed, a.ops, a.canary, !a.canary, true, NULL)) {
             fprintf(stderr, "FAILED: seed %" PRIu64 " gave two different runs\n", a.seed);
             return 1;
         }

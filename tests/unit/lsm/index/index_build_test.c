@@ -3,6 +3,7 @@
  * behind, or never end. */
 #include <stdio.h>
 
+#include "lsm/fence.h"
 #include "tests/unit/lsm/index/index_lib.h"
 
 #include "base/row/read.h"
@@ -162,24 +163,21 @@ START_TEST(test_a_damaged_component_is_named_and_built_anew)
             struct base_read cmd = BASE_READ_INIT;
             struct base_filter filter = {
                 .column = A, .op = BASE_FILTER_EQ, .operand = ix_int_slice(&w, v)};
-            struct base_buf rows;
-            uint64_t raw = 0;
             cmd.slices = base_slices_all;
             cmd.now_s = ix_now_s(&w);
             cmd.filters = &filter;
             cmd.filter_count = 1;
-            base_buf_init(&rows, 1 << 24);
-            base_err_clear(&w.s.err);
-            int rc = ix_collect(&w, &cmd, &cmd, &raw, &rows);
-            base_buf_fini(&rows);
-            if (rc != BASE_OK) {
-                named++;
-                ck_assert_int_eq(rc, BASE_E_CORRUPT);
-                ck_assert_msg(strstr(w.s.err.text, file.path + 1) && strstr(w.s.err.text, "offset"),
-                              "%s", w.s.err.text);
-            }
-            ix_check_query(&w, &cmd); /* from now on right: by a scan, or by the new file */
+            ix_check_query(&w, &cmd); /* the query that finds the fault continues by a scan */
         }
+        struct lsm_verify_report report = {0};
+        struct lsm_scrubber_stats stats;
+        lsm_scrubber_get_stats(w.s.store, &stats);
+        named += stats.corrupt_files > 0;
+        ck_ok(lsm_verify(w.s.store, w.table->id, NULL, &report, &w.s.err), w.s.err);
+        ck_ok(lsm_quiesce(w.s.store, &w.s.err), w.s.err);
+        report = (struct lsm_verify_report){0};
+        ck_ok(lsm_verify(w.s.store, w.table->id, NULL, &report, &w.s.err), w.s.err);
+        ck_assert(report.index_files > 0 && report.corrupt_index_files == 0);
         ck_ok(lsm_quiesce(w.s.store, &w.s.err), w.s.err);
         ck_assert(ix_stats_of(&w, 0).is_built);
         for (int i = 0; i < 10; i++)

@@ -1,0 +1,376 @@
+/* Salvage of a corrupt SSTable (salvage.h): the walk over its readable blocks, and a source of rows
+ * on top of it.
+ *
+ * Invariant: each byte of the data section before walk->offset belongs to a block that was returned
+ * or to a range that was reported to the sink. Data blocks are contiguous, so bytes that the index
+ * does not account for are found by their offsets alone. */
+#include "lsm/sstable/salvage.h"
+
+#include "base/compress.h"
+#include "base/fs.h"
+#include "lsm/sstable/format.h"
+
+enum {
+    CHUNK_SIZE = 1 << 20,
+    PAGE_SIZE_BYTES = 4096,
+    STARTS_MAX = 32,           /* recent places where a frame may begin */
+    FRAME_SIZE_MAX = 1 << 28,  /* larger blocks are only found through the index */
+    SMALL_FRAME_MAX = 1 << 16, /* longer candidates are charged to the search's budget */
+    SEARCH_BUDGET = 1 << 30,   /* bytes; keeps the search of a file of noise linear */
+};
+
+int lsmi_walk_init(struct lsmi_walk *walk, struct lsm_sstable *sst, struct lsmi_loss_sink sink,
+                   struct base_err *err)
+{
+    *walk = (struct lsmi_walk){.sink = sink,
+                               .first = INT64_MIN,
+                               .last = INT64_MAX,
+                               .level = sst->footer.levels,
+                               .token = sst->info.token_min};
+    base_buf_init(&walk->pkey, BASE_PKEY_LEN_MAX + 64);
+    if (lsmi_cursor_new(&walk->cursor) != BASE_OK)
+        return base_err_no_memory(err, sst->path);
+    lsmi_cursor_attach(walk->cursor, sst, true);
+    return BASE_OK;
+}
+
+void lsmi_walk_fini(struct lsmi_walk *walk)
+{
+    if (!walk->cursor)
+        return;
+    lsmi_cursor_detach(walk->cursor);
+    lsmi_cursor_free(walk->cursor);
+    base_buf_fini(&walk->pkey);
+    free(walk->chunk);
+    *walk = (struct lsmi_walk){0};
+}
+
+static int report_loss(struct lsmi_walk *walk, int64_t first, int64_t last, struct base_err *err)
+{
+    walk->losses++;
+    return walk->sink.lost(walk->sink.ctx, first, last < first ? first : last, &walk->fault, err);
+}
+
+/* Reads a block. *out is NULL, and *cause is set, if it is unreadable. */
+static int try_block(struct lsmi_walk *walk, uint32_t level, uint64_t offset, uint32_t len,
+                     struct lsmi_block **out, struct base_err *cause, struct base_err *err)
+{
+    int rc = lsmi_cursor_fetch_other(walk->cursor, level, offset, len, out, cause);
+    return rc == BASE_OK || rc == BASE_E_CORRUPT ? BASE_OK
+                                                 : base_err_no_memory(err, walk->cursor->sst->path);
+}
+
+/* The search for frames. */
+
+/* Fills the chunk from `offset` on. Pages that cannot be read appear as zeros. */
+static void load_chunk(struct lsmi_walk *walk, uint64_t offset)
+{
+    struct base_file *file = walk->cursor->sst->file;
+    walk->chunk_at = offset;
+    if (base_file_read(file, offset, walk->chunk, CHUNK_SIZE, &walk->chunk_len, NULL) == BASE_OK)
+        return;
+    for (size_t at = 0, len, got; at < CHUNK_SIZE; at += len) {
+        len = PAGE_SIZE_BYTES - (offset + at) % PAGE_SIZE_BYTES;
+        len = len < CHUNK_SIZE - at ? len : CHUNK_SIZE - at;
+        if (base_file_read(file, offset + at, walk->chunk + at, len, &got, NULL) != BASE_OK)
+            got = 0;
+        memset(walk->chunk + at + got, 0, len - got);
+    }
+    walk->chunk_len = CHUNK_SIZE;
+}
+
+/* Returns the bytes of a trailer at `offset`, or NULL if the file ends before it does. */
+static const uint8_t *get_trailer(struct lsmi_walk *walk, uint64_t offset)
+{
+    if (offset < walk->chunk_at || offset + LSMI_FRAME_TRAILER > walk->chunk_at + walk->chunk_len)
+        load_chunk(walk, offset);
+    size_t at = (size_t)(offset - walk->chunk_at);
+    return at + LSMI_FRAME_TRAILER <= walk->chunk_len ? walk->chunk + at : NULL;
+}
+
+/* Tests whether [start, end) is a frame that holds a data block or a leaf of the index. */
+static int try_frame(struct lsmi_walk *walk, uint64_t start, uint64_t end, bool compressed,
+                     uint64_t *budget, struct lsmi_block **out, struct base_err *err)
+{
+    uint32_t len = (uint32_t)(end - start);
+    if (len > SMALL_FRAME_MAX && len > *budget)
+        return BASE_OK;
+    *budget -= len > SMALL_FRAME_MAX ? len : 0;
+    int rc = try_block(walk, 0, start, len, out, NULL, err);
+    if (rc == BASE_OK && !*out && !compressed && start == walk->offset)
+        rc = try_block(walk, 1, start, len, out, NULL, err);
+    return rc;
+}
+
+/* Finds the first frame in [walk->offset, end). A frame ends with a trailer, so each place that
+ * looks like one is tried. A raw frame's trailer gives its start. A compressed frame begins at
+ * walk->offset or after one of the preceding trailers. The checksum, which depends on the file and
+ * the offset, decides. */
+static int find_frame(struct lsmi_walk *walk, uint64_t end, struct lsmi_block **out,
+                      struct base_err *err)
+{
+    uint64_t starts[STARTS_MAX] = {walk->offset}, seen = 0, budget = SEARCH_BUDGET;
+    int rc = BASE_OK;
+    if (!walk->chunk && !(walk->chunk = malloc(CHUNK_SIZE)))
+        return base_err_no_memory(err, walk->cursor->sst->path);
+    for (uint64_t at = walk->offset + 1; at + LSMI_FRAME_TRAILER <= end && !rc && !*out; at++) {
+        const uint8_t *trailer = get_trailer(walk, at);
+        if (!trailer)
+            break;
+        uint32_t size = base_get_le32(trailer + 1);
+        uint64_t frame_end = at + LSMI_FRAME_TRAILER;
+        if (trailer[0] > BASE_COMPRESS_DEFLATE || size == 0 || size > FRAME_SIZE_MAX)
+            continue;
+        if (trailer[0] != BASE_COMPRESS_NONE) {
+            for (size_t i = 0; i < STARTS_MAX && i <= seen && !rc && !*out; i++)
+                if (starts[i] < at && at - starts[i] < size)
+                    rc = try_frame(walk, starts[i], frame_end, true, &budget, out, err);
+        } else if (size <= at - walk->offset) {
+            rc = try_frame(walk, at - size, frame_end, false, &budget, out, err);
+        } else {
+            continue;
+        }
+        if (size <= SMALL_FRAME_MAX)
+            starts[1 + seen++ % (STARTS_MAX - 1)] = frame_end;
+    }
+    return rc;
+}
+
+static int get_token(struct lsmi_walk *walk, const struct lsmi_block *block, uint32_t partition,
+                     int64_t *token, struct base_err *err)
+{
+    if (lsmi_block_pkey(block, partition, &walk->pkey) != BASE_OK)
+        return base_err_no_memory(err, walk->cursor->sst->path);
+    *token = base_token_get(walk->pkey.data);
+    return BASE_OK;
+}
+
+/* Returns the next block of [walk->offset, end), a region without an index whose tokens are at most
+ * `last`. If there is none, the walk advances to `end`. */
+static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
+                         struct lsmi_block **out, struct base_err *err)
+{
+    const struct lsm_sstable *sst = walk->cursor->sst;
+    struct lsmi_block *block = NULL;
+    int rc = sst->file ? find_frame(walk, end, &block, err) : BASE_OK;
+    bool is_data = block && block->level == 0;
+    if (is_data)
+        rc = get_token(walk, block, 0, &last, err);
+    if (rc == BASE_OK && (!block || block->offset > walk->offset)) {
+        lsmi_sst_corrupt(sst, "data", walk->offset, "no readable block", &walk->fault);
+        rc = report_loss(walk, walk->token, last, err);
+    }
+    walk->offset = is_data ? block->offset + block->frame_len : end;
+    if (rc == BASE_OK && is_data)
+        rc = get_token(walk, block, block->keys.count - 1, &walk->token, err);
+    if (rc == BASE_OK && is_data)
+        *out = block;
+    else
+        lsmi_block_unpin(block);
+    return rc;
+}
+
+/* The walk along the index. */
+
+/* Handles the child that is due in the current index block. */
+static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block **out,
+                       struct base_err *err)
+{
+    struct lsmi_sst_step *step = &walk->cursor->path[walk->level - 1];
+    struct lsmi_block *block = NULL;
+    int64_t first, last;
+    uint64_t offset;
+    uint32_t len;
+    lsmi_cursor_get_tokens(walk->cursor, walk->level, &first, &last);
+    lsmi_index_child(step->block, step->at, &offset, &len);
+    if (last < walk->first || first > walk->last) {
+        step->at++;
+        return BASE_OK;
+    }
+    if (walk->level == 1 && offset > walk->offset && searches)
+        return search_region(walk, offset, first, out, err);
+    struct base_err cause;
+    int rc = try_block(walk, walk->level - 1, offset, len, &block, &cause, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (!block)
+        walk->fault = cause;
+    if (walk->level > 1 && block) {
+        walk->level--;
+        lsmi_block_unpin(step[-1].block);
+        step[-1] = (struct lsmi_sst_step){block, 0};
+        return BASE_OK;
+    }
+    step->at++;
+    if (walk->level > 1)
+        return BASE_OK;
+    walk->offset = offset + len;
+    walk->token = last;
+    *out = block;
+    return block ? BASE_OK : report_loss(walk, first, last, err);
+}
+
+int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_err *err)
+{
+    const struct lsm_sstable *sst = walk->cursor->sst;
+    struct lsmi_sst_step *path = walk->cursor->path;
+    bool searches = walk->first == INT64_MIN && walk->last == INT64_MAX;
+    int rc = BASE_OK;
+    *out = NULL;
+    while (rc == BASE_OK && !*out && walk->level <= sst->footer.levels) {
+        if (path[walk->level - 1].at < path[walk->level - 1].block->keys.count)
+            rc = visit_child(walk, searches, out, err);
+        else if (++walk->level <= sst->footer.levels)
+            path[walk->level - 1].at++;
+    }
+    if (rc == BASE_OK && !*out && searches && walk->offset < sst->footer.index_offset)
+        rc = search_region(walk, sst->footer.index_offset, sst->info.token_max, out, err);
+    return rc;
+}
+
+/* The source. It reads one block ahead, in order to know whether a gap follows the current one. */
+
+struct salvage {
+    struct base_source source;
+    struct lsmi_walk *walk;
+    struct lsmi_block *block, *ahead; /* pinned; NULL at the end */
+    bool started, in_partition;
+    bool gap_before, gap_after;       /* of `block` */
+    uint32_t part, row;               /* the current partition and the next row in `block` */
+    struct lsmi_block_partition head; /* of `part` */
+    struct base_deletion open;        /* the range tombstone that the output has left open */
+    struct base_buf pkey, static_row;
+    struct base_buf ckey; /* of the last item */
+};
+
+static int advance_block(struct salvage *s, struct base_err *err)
+{
+    uint64_t losses = s->walk->losses;
+    lsmi_block_unpin(s->block);
+    s->block = s->ahead;
+    s->gap_before = s->gap_after;
+    int rc = lsmi_walk_next(s->walk, &s->ahead, err);
+    s->gap_after = s->walk->losses != losses;
+    return rc;
+}
+
+static int enter_part(struct salvage *s, uint32_t part, struct base_err *err)
+{
+    s->part = part;
+    lsmi_block_get_partition(s->block, part, &s->head);
+    s->row = s->head.row_begin;
+    base_buf_reset(&s->ckey);
+    if (base_buf_reserve(&s->ckey, lsmi_block_key_room(s->block)) != BASE_OK ||
+        base_buf_put_slice(&s->ckey, s->head.ckey_prefix) != BASE_OK)
+        return base_err_no_memory(err, "salvage");
+    return BASE_OK;
+}
+
+/* Returns a marker beside the row whose key is in s->ckey. It changes the open deletion. */
+static struct base_item make_marker(struct salvage *s, uint8_t position, struct base_deletion after)
+{
+    s->ckey.data[s->ckey.len - 1] = position;
+    struct base_item item = {BASE_ITEM_MARKER, base_buf_view(&s->ckey), {0}, s->open, after};
+    s->open = after;
+    return item;
+}
+
+/* Takes the next row or marker of the current block. Returns false if it has become redundant. */
+static bool take_item(struct salvage *s, bool gap_follows, struct base_item *out)
+{
+    if (s->head.ckey_prefix.len) /* make_marker may have changed it */
+        memcpy(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
+    lsmi_block_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
+    s->ckey.len = out->ckey.len;
+    bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;
+    if (out->kind == BASE_ITEM_ROW && follows_gap && !base_deletion_equal(s->open, s->head.open)) {
+        *out = make_marker(s, BASE_KEY_BEFORE, s->head.open);
+        return true;
+    }
+    s->row++;
+    if (out->kind == BASE_ITEM_ROW)
+        return true;
+    out->before = s->open;
+    if (gap_follows && s->row == s->head.row_end)
+        out->after = BASE_DELETION_NONE;
+    s->open = out->after;
+    return !base_deletion_equal(out->before, out->after);
+}
+
+static int salvage_next(struct base_source *source, struct base_item *out, struct base_err *err)
+{
+    struct salvage *s = BASE_CONTAINER(source, struct salvage, source);
+    int rc = BASE_OK;
+    while (rc == BASE_OK && s->in_partition) {
+        bool is_last = s->part + 1 == s->block->keys.count, continues = false;
+        if (s->row < s->head.row_end) {
+            if (take_item(s, is_last && s->gap_after, out))
+                return BASE_OK;
+            continue;
+        }
+        if (is_last && s->gap_after && s->ckey.len && !base_deletion_is_none(s->open)) {
+            *out = make_marker(s, BASE_KEY_AFTER, BASE_DELETION_NONE);
+            return BASE_OK;
+        }
+        if (is_last && s->ahead)
+            lsmi_block_find_partition(s->ahead, base_buf_view(&s->pkey), &continues);
+        s->in_partition = continues;
+        if (continues && (rc = advance_block(s, err)) == BASE_OK)
+            rc = enter_part(s, 0, err);
+    }
+    *out = (struct base_item){.kind = BASE_ITEM_END};
+    return rc;
+}
+
+static int salvage_partition(struct base_source *source, struct base_partition *out,
+                             struct base_err *err)
+{
+    struct salvage *s = BASE_CONTAINER(source, struct salvage, source);
+    struct base_item skipped;
+    int rc = s->started ? BASE_OK : advance_block(s, err);
+    s->started = true;
+    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    while (rc == BASE_OK && s->in_partition)
+        rc = salvage_next(source, &skipped, err);
+    uint32_t part = s->block && s->part + 1 < s->block->keys.count ? s->part + 1 : 0;
+    if (rc == BASE_OK && part == 0)
+        rc = advance_block(s, err);
+    if (rc != BASE_OK || !s->block || (rc = enter_part(s, part, err)) != BASE_OK)
+        return rc;
+    base_buf_reset(&s->static_row);
+    if (lsmi_block_pkey(s->block, part, &s->pkey) != BASE_OK ||
+        base_buf_put_slice(&s->static_row, s->head.static_row) != BASE_OK)
+        return base_err_no_memory(err, "salvage");
+    s->in_partition = true;
+    s->open = BASE_DELETION_NONE;
+    *out = (struct base_partition){base_buf_view(&s->pkey), s->head.deletion,
+                                   base_buf_view(&s->static_row)};
+    return BASE_OK;
+}
+
+static void salvage_close(struct base_source *source)
+{
+    struct salvage *s = BASE_CONTAINER(source, struct salvage, source);
+    lsmi_block_unpin(s->block);
+    lsmi_block_unpin(s->ahead);
+    base_buf_fini(&s->pkey);
+    base_buf_fini(&s->static_row);
+    base_buf_fini(&s->ckey);
+    free(s);
+}
+
+int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out, struct base_err *err)
+{
+    static const struct base_source_ops ops = {salvage_partition, salvage_next, salvage_close};
+    struct salvage *s = calloc(1, sizeof *s);
+    *out = NULL;
+    if (!s)
+        return base_err_no_memory(err, "salvage");
+    s->source.ops = &ops;
+    s->walk = walk;
+    base_buf_init(&s->pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&s->static_row, (size_t)1 << 31);
+    base_buf_init(&s->ckey, (size_t)1 << 31);
+    *out = &s->source;
+    return BASE_OK;
+}

@@ -1,0 +1,51 @@
+/* Reading an SSTable that may be corrupt: every readable data block, and the token ranges of the
+ * others. Used to check files and to rewrite them (Cassandra: Verifier, Scrubber). Not
+ * thread-safe. */
+#ifndef LSM_SSTABLE_SALVAGE_H
+#define LSM_SSTABLE_SALVAGE_H
+
+#include "lsm/sstable/cursor.h"
+
+struct base_source;
+
+/* Receives the tokens [first, last] of unreadable blocks. An error ends the walk. */
+struct lsmi_loss_sink {
+    int (*lost)(void *ctx, int64_t first, int64_t last, const struct base_err *cause,
+                struct base_err *err);
+    void *ctx;
+};
+
+/* A walk over the data blocks in file order. It follows the index, and searches for frames where
+ * the index is unreadable. It bypasses the block cache for data blocks. */
+struct lsmi_walk {
+    struct lsmi_loss_sink sink;
+    /* Blocks outside these tokens are skipped. Initially all tokens; a walk that is narrowed before
+     * its first step does not search for frames. */
+    int64_t first, last;
+    uint64_t offset;       /* the data before it has been returned or reported as lost */
+    uint64_t losses;       /* calls of the sink */
+    struct base_err fault; /* the most recent unreadable block of any kind; code 0: none */
+    /* Private: */
+    struct lsmi_sst_cursor *cursor;
+    uint32_t level; /* of the index block whose next child is due; above the root: none is left */
+    int64_t token;  /* no key at or after `offset` has a smaller token */
+    struct base_buf pkey;
+    uint8_t *chunk; /* bytes [chunk_at, chunk_at + chunk_len) of the file, for the frame search */
+    uint64_t chunk_at;
+    size_t chunk_len;
+};
+/* Takes a reference to `sst`. NOMEM. */
+BASE_MUST int lsmi_walk_init(struct lsmi_walk *walk, struct lsm_sstable *sst,
+                             struct lsmi_loss_sink sink, struct base_err *err);
+void lsmi_walk_fini(struct lsmi_walk *walk); /* also of a zeroed struct, or after a failed init */
+/* Returns the next readable block, pinned, or NULL at the end. Fails with NOMEM or with the sink's
+ * error, never because of the file. */
+BASE_MUST int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_err *err);
+
+/* Opens a source of all readable partitions and rows, in ascending order. A range tombstone that
+ * reaches into a lost block is shortened to the rows known to be inside it. `walk` is borrowed
+ * until the source is closed. */
+BASE_MUST int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out,
+                                       struct base_err *err);
+
+#endif

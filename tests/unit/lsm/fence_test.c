@@ -1,0 +1,455 @@
+/* Fences (lsm/fence.h). Without them a corrupt SSTable makes its table unusable, or a store
+ * silently answers without the rows that it has lost. */
+#include <stdio.h>
+
+#include "base/compress.h"
+#include "base/row/read.h"
+#include "base/type/key.h"
+#include "lsm/fence.h"
+#include "lsm/inspect.h"
+#include "tests/lib/ck.h"
+#include "tests/unit/lsm/store_tables.h"
+
+enum { ROWS = 3000, BLOCK_ROWS_MAX = 12 };
+
+static struct store_tables w;
+static char path[256]; /* of the SSTable that build_store wrote */
+static struct lsm_sstable_section sections[5];
+enum { DATA, INDEX, FILTER, METADATA, FOOTER };
+
+#define OK(expr) ck_ok(expr, w.s.err)
+
+static void note_path(void *ctx, const char *name, uint64_t size)
+{
+    (void)size;
+    if (strstr(name, ctx))
+        snprintf(path, sizeof path, "%s", name);
+}
+
+static int note_section(void *ctx, const struct lsm_sstable_section *section)
+{
+    sections[(*(size_t *)ctx)++] = *section;
+    return *(size_t *)ctx == BASE_COUNT(sections) ? BASE_E_EXISTS : BASE_OK;
+}
+
+static void put_rows(int64_t ts)
+{
+    for (uint64_t key = 0; key < ROWS; key++)
+        store_put(&w, key, ts, "a value that compresses, compresses, compresses");
+}
+
+/* Opens a store whose first table is one SSTable of many blocks, with a cold cache. */
+static void build_store(int compressor)
+{
+    struct lsm_table_desc desc = store_table(STORE_T1);
+    size_t count = 0;
+    store_tables_init(&w, 1);
+    w.s.options.block_size = 512;
+    w.s.options.memtable_size_max = w.s.options.commitlog_total_size = 16 << 20;
+    store_tables_open(&w);
+    desc.compressor = compressor;
+    OK(lsm_table_alter(w.table, &desc, &w.s.err));
+    put_rows(10);
+    store_tables_close(&w, 0);
+    sim_fs_walk(w.s.fs, note_path, ".sst");
+    struct lsm_sstable_visitor visitor = {.section = note_section, .ctx = &count};
+    ck_assert_int_eq(lsm_sstable_visit(sim_fs_port(w.s.fs), path, &visitor, NULL), BASE_E_EXISTS);
+    store_tables_open(&w);
+}
+
+static void reopen(void)
+{
+    store_tables_close(&w, UINT64_MAX);
+    store_tables_open(&w);
+}
+
+static void finish(void)
+{
+    store_tables_close(&w, UINT64_MAX);
+    store_tables_fini(&w);
+}
+
+static void flip(int section, uint64_t percent)
+{
+    uint64_t offset = sections[section].offset + sections[section].len * percent / 100;
+    ck_assert(sim_fs_flip(w.s.fs, path, offset, 3));
+}
+
+static void settle(void)
+{
+    OK(lsm_quiesce(w.s.store, &w.s.err));
+}
+
+static size_t count_fences(void)
+{
+    return lsm_fences_list(w.s.store, NULL, 0);
+}
+
+static struct lsm_fence get_fence(void)
+{
+    struct lsm_fence fence;
+    ck_assert_uint_eq(lsm_fences_list(w.s.store, &fence, 1), 1);
+    return fence;
+}
+
+/* Counts the partitions of all tokens until the end or an error, which it returns. */
+static int scan(bool salvaged, size_t *count)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    struct base_source *source;
+    struct base_partition partition;
+    cmd.slices = base_slices_all;
+    cmd.now_s = base_clock_wall_s(&w.s.clock.base);
+    *count = 0;
+    int rc = salvaged ? lsm_read_salvaged(w.table, &cmd, NULL, &source, &w.s.err)
+                      : lsm_read(w.table, &cmd, false, NULL, 0, NULL, &source, &w.s.err);
+    if (rc != BASE_OK)
+        return rc;
+    while ((rc = source->ops->partition(source, &partition, &w.s.err)) == BASE_OK &&
+           partition.pkey.len)
+        ++*count;
+    source->ops->close(source);
+    return rc;
+}
+
+static size_t check_scan_is_fenced(void)
+{
+    size_t count;
+    ck_assert_int_eq(scan(false, &count), BASE_E_CORRUPT);
+    ck_assert_msg(strstr(w.s.err.text, "scrub") && strstr(w.s.err.text, "tokens"), "%s",
+                  w.s.err.text);
+    return count;
+}
+
+static void count_loss(void *ctx, const struct lsm_fence *fence)
+{
+    (void)fence;
+    ++*(size_t *)ctx;
+}
+
+/* Returns the number of ranges lost. */
+static size_t scrub(void)
+{
+    struct lsm_verify_report report = {0};
+    size_t lost = 0;
+    OK(lsm_scrub(w.s.store, STORE_T1, NULL, &report, count_loss, &lost, &w.s.err));
+    ck_assert_uint_eq(count_fences(), 0);
+    return lost;
+}
+
+START_TEST(bad_block_fences_only_its_keys)
+{
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 50);
+    uint64_t generation = lsm_fences_generation(w.s.store);
+    check_scan_is_fenced();
+    ck_assert_uint_gt(lsm_fences_generation(w.s.store), generation);
+    settle();
+    store_tables_die(&w, true);
+    store_tables_open(&w);
+    struct lsm_fence fence = get_fence();
+    ck_assert_uint_ne(fence.sstable_id, 0);
+    size_t before = store_count_of(&w, w.table, INT64_MIN, fence.first - 1);
+    size_t readable = before + store_count_of(&w, w.table, fence.last, INT64_MAX);
+    ck_assert_uint_lt(readable, ROWS);
+    ck_assert_uint_ge(readable, ROWS - BLOCK_ROWS_MAX);
+    ck_assert_uint_eq(check_scan_is_fenced(), before);
+    ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL), BASE_E_BUSY);
+    ck_assert_int_eq(scan(true, &before), BASE_E_BUSY);
+    ck_assert_uint_eq(scrub(), 1);
+    reopen();
+    ck_assert_uint_eq(store_count(&w, w.table), readable);
+    finish();
+}
+END_TEST
+
+START_TEST(file_is_untouched_and_can_be_restored)
+{
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 50);
+    store_put(&w, ROWS, 10, "new");
+    OK(lsm_flush(w.s.store, NULL, NULL, &w.s.err));
+    store_put(&w, ROWS + 1, 10, "newer");
+    OK(lsm_flush(w.s.store, NULL, NULL, &w.s.err));
+    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err)); /* finds it, and merges the others */
+    ck_assert_uint_eq(store_sstables(&w), 2);
+    ck_assert_uint_eq(count_fences(), 1);
+    flip(DATA, 50);
+    reopen();
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS + 2);
+    finish();
+}
+END_TEST
+
+START_TEST(healing_clears_only_the_loss_it_knew)
+{
+    size_t left;
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 50);
+    check_scan_is_fenced();
+    lsm_fences_salvage(w.s.store, STORE_T1);
+    settle();
+    store_tables_die(&w, true);
+    store_tables_open(&w);
+    struct lsm_fence fence = get_fence();
+    ck_assert_uint_eq(fence.sstable_id, 0);
+    check_scan_is_fenced();
+    OK(scan(true, &left));
+    ck_assert_uint_ge(left, ROWS - BLOCK_ROWS_MAX);
+    OK(lsm_fence_raise(w.s.store, STORE_T1, fence.last, fence.last, &w.s.err));
+    ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL), BASE_E_NOTFOUND);
+    put_rows(10);
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &w.s.err));
+    store_tables_die(&w, true);
+    store_tables_open(&w);
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+END_TEST
+
+START_TEST(fault_outside_the_data_loses_nothing)
+{
+    struct lsm_verify_report report = {0};
+    static const int places[][2] = {{INDEX, 1},   {INDEX, 50},    {INDEX, 99},
+                                    {FILTER, 50}, {METADATA, 50}, {FOOTER, 50}};
+    build_store(_i % 2 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE);
+    flip(places[_i / 2][0], (uint64_t)places[_i / 2][1]);
+    reopen();
+    OK(lsm_verify(w.s.store, STORE_T1, NULL, &report, &w.s.err));
+    ck_assert_uint_eq(report.corrupt_sstables, 1);
+    settle();
+    ck_assert_ptr_null(sim_fs_bytes(w.s.fs, path).data);
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+END_TEST
+
+START_TEST(truncated_file_is_salvaged_without_its_index)
+{
+    struct base_file *file;
+    build_store(_i ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE);
+    flip(DATA, 20);
+    OK(base_fs_open(sim_fs_port(w.s.fs), path, BASE_OPEN_WRITE, &file, &w.s.err));
+    OK(base_file_truncate(file, sections[DATA].len / 2, &w.s.err));
+    base_file_close(file);
+    reopen();
+    settle();
+    check_scan_is_fenced();
+    ck_assert_uint_eq(scrub(), 2);
+    ck_assert_uint_ge(store_count(&w, w.table), ROWS / 2 - 5 * BLOCK_ROWS_MAX);
+    finish();
+}
+END_TEST
+
+START_TEST(missing_file_fences_its_bounds)
+{
+    build_store(BASE_COMPRESS_LZ4);
+    store_put(&w, ROWS, 10, "the only row of its file");
+    store_tables_close(&w, 0);
+    sim_fs_walk(w.s.fs, note_path, ".sst");
+    OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
+    w.s.options.read_only = true;
+    store_tables_open(&w);
+    check_scan_is_fenced();
+    w.s.options.read_only = false;
+    reopen();
+    struct lsm_fence fence = get_fence();
+    ck_assert_int_eq(fence.first, base_token(base_slice(&(uint64_t){ROWS}, 8)));
+    ck_assert_int_eq(fence.last, fence.first);
+    ck_assert_uint_eq(scrub(), 1);
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+END_TEST
+
+START_TEST(io_error_fences_until_the_block_is_readable)
+{
+    build_store(BASE_COMPRESS_LZ4);
+    sim_fs_fail(w.s.fs, SIM_FS_READ, 3, UINT64_MAX / 2, BASE_E_IO);
+    check_scan_is_fenced();
+    ck_assert_uint_eq(count_fences(), 1);
+    sim_fs_clear_faults(w.s.fs);
+    settle();
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+END_TEST
+
+START_TEST(export_finds_corruption_and_is_refused)
+{
+    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    struct lsm_export_info info;
+    struct base_buf piece, next;
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 70);
+    base_buf_init(&piece, 1 << 24);
+    base_buf_init(&next, 1 << 24);
+    OK(lsm_export_open(w.s.store, STORE_T1, &all, 1, NULL, &info, &w.s.err));
+    ck_assert_int_eq(
+        lsm_export_read(w.s.store, info.number, base_slice(NULL, 0), 1 << 23, &piece, &next, NULL),
+        BASE_E_CORRUPT);
+    ck_assert_uint_eq(count_fences(), 1);
+    ck_assert_int_eq(lsm_export_open(w.s.store, STORE_T1, &all, 1, NULL, &info, NULL),
+                     BASE_E_CORRUPT);
+    base_buf_fini(&piece);
+    base_buf_fini(&next);
+    finish();
+}
+END_TEST
+
+START_TEST(fenced_tombstones_are_not_purged)
+{
+    size_t count;
+    store_tables_init(&w, 1);
+    store_tables_open(&w);
+    store_put(&w, 1, 20, NULL); /* deleted in 1970, so far beyond gc_grace_seconds */
+    OK(lsm_flush(w.s.store, NULL, NULL, &w.s.err));
+    OK(lsm_fence_raise(w.s.store, STORE_T1, INT64_MIN, INT64_MAX, &w.s.err));
+    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
+    OK(scan(true, &count));
+    ck_assert_uint_eq(count, 1);
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &w.s.err));
+    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
+    ck_assert_uint_eq(store_sstables(&w), 0);
+    finish();
+}
+END_TEST
+
+START_TEST(cleared_range_is_unrepaired)
+{
+    static const struct base_uuid table = STORE_T1;
+    struct base_repaired all = {&table, 1, (const int64_t[]){INT64_MIN, INT64_MAX}, 1};
+    struct base_repair_mark mark;
+    struct base_repair_bytes bytes;
+    build_store(BASE_COMPRESS_LZ4);
+    lsm_repair_begin(w.s.store, &table, 1, 1, &mark, &bytes);
+    OK(lsm_repair_end(w.s.store, mark, 1000, 1, &all, 1, &w.s.err));
+    flip(DATA, 50);
+    scrub();
+    lsm_repair_begin(w.s.store, &table, 1, 1, &mark, &bytes);
+    ck_assert_uint_gt(bytes.left, 0);
+    ck_assert_uint_lt(bytes.left, bytes.total / 50);
+    finish();
+}
+END_TEST
+
+START_TEST(fences_are_bounded_and_hold_without_the_manifest)
+{
+    store_tables_init(&w, 1);
+    store_tables_open(&w);
+    sim_fs_fail(w.s.fs, SIM_FS_WRITE, 0, UINT64_MAX / 2, BASE_E_NOSPACE);
+    for (int64_t i = 0; i < 2 * LSM_FENCES_MAX; i++)
+        ck_assert_int_eq(lsm_fence_raise(w.s.store, STORE_T1, i * 9, i * 9, NULL), BASE_E_NOSPACE);
+    sim_fs_clear_faults(w.s.fs);
+    sim_executor_run(&w.s.executor, 10);
+    store_tables_die(&w, true);
+    store_tables_open(&w);
+    ck_assert_uint_eq(count_fences(), LSM_FENCES_MAX);
+    for (int64_t i = 0; i < 2 * LSM_FENCES_MAX; i++)
+        ck_assert(lsm_is_fenced(w.s.store, STORE_T1, i * 9, i * 9));
+    ck_assert(!lsm_is_fenced(w.s.store, STORE_T2, INT64_MIN, INT64_MAX));
+    OK(lsm_table_truncate(w.table, &w.s.err));
+    ck_assert_uint_eq(count_fences(), 0);
+    reopen();
+    ck_assert_uint_eq(count_fences(), 0);
+    finish();
+}
+END_TEST
+
+START_TEST(scrubber_keeps_its_rate_and_ignores_the_cache)
+{
+    struct lsm_scrubber_stats stats;
+    build_store(BASE_COMPRESS_LZ4);
+    store_count(&w, w.table);
+    flip(DATA, 1);
+    lsm_scrubber_start(w.s.store, 1000);
+    lsm_scrubber_cancel(w.s.store);
+    settle();
+    ck_assert_uint_eq(count_fences(), 0);
+    uint64_t start_ns = base_clock_mono(&w.s.clock.base).ns;
+    lsm_scrubber_start(w.s.store, sections[DATA].len / 4);
+    settle();
+    ck_assert_uint_ge(base_clock_mono(&w.s.clock.base).ns - start_ns, UINT64_C(4000000000));
+    lsm_scrubber_get_stats(w.s.store, &stats);
+    ck_assert(!stats.running && stats.passes == 1 && stats.corrupt_files == 1);
+    ck_assert_uint_eq(count_fences(), 1);
+    finish();
+}
+END_TEST
+
+/* The power fails at each step of a salvage: the loss is never forgotten. */
+START_TEST(crash_during_salvage_keeps_the_fence)
+{
+    bool was_cut = true;
+    for (uint64_t k = 0; was_cut; k++) {
+        build_store(BASE_COMPRESS_LZ4);
+        flip(DATA, 50);
+        check_scan_is_fenced();
+        sim_fs_cut_power(w.s.fs, SIM_FS_CHANGING, k);
+        lsm_fences_salvage(w.s.store, STORE_T1);
+        (void)!lsm_quiesce(w.s.store, NULL);
+        was_cut = sim_fs_is_off(w.s.fs);
+        store_tables_die(&w, true);
+        store_tables_open(&w);
+        check_scan_is_fenced();
+        ck_assert_uint_eq(scrub(), 1);
+        ck_assert_uint_ge(store_count(&w, w.table), ROWS - BLOCK_ROWS_MAX);
+        finish();
+    }
+}
+END_TEST
+
+/* Case 0 has a corrupt record, case 1 a corrupt segment header, case 2 a missing segment. */
+START_TEST(corrupt_commit_log_fences_every_table)
+{
+    struct lsm_table_desc desc = store_table(STORE_T1);
+    size_t count;
+    store_tables_init(&w, 1);
+    w.s.options.commitlog_segment_size = 64 << 10;
+    w.s.options.memtable_size_max = w.s.options.commitlog_total_size = 16 << 20;
+    store_tables_open(&w);
+    put_rows(10);
+    store_tables_close(&w, UINT64_MAX);
+    sim_fs_walk(w.s.fs, note_path, "02.log");
+    if (_i == 2)
+        OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
+    else
+        ck_assert(sim_fs_flip(w.s.fs, path, _i ? 20 : 5000, 1));
+    ck_assert_int_eq(store_tables_try(&w), BASE_E_CORRUPT);
+    OK(lsm_open(&w.s.options, &w.s.store, &w.s.err));
+    OK(lsm_table_open(w.s.store, &desc, &w.table, &w.s.err));
+    OK(lsm_replay_salvaging(w.s.store, &w.s.err));
+    OK(store_write(&w, STORE_T1, ROWS, 10, "after", LSM_DURABLE_SYNCED));
+    store_tables_die(&w, true);
+    store_tables_open(&w);
+    check_scan_is_fenced();
+    OK(scan(true, &count));
+    ck_assert_uint_ge(count, _i ? ROWS / 2 : ROWS);
+    ck_assert_uint_eq(scrub(), 1);
+    ck_assert_str_eq(store_get(&w, ROWS), "after");
+    finish();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("fence");
+    TCase *tcase = tcase_create("fence");
+    tcase_set_timeout(tcase, 120);
+    tcase_add_test(tcase, bad_block_fences_only_its_keys);
+    tcase_add_test(tcase, file_is_untouched_and_can_be_restored);
+    tcase_add_test(tcase, healing_clears_only_the_loss_it_knew);
+    tcase_add_loop_test(tcase, fault_outside_the_data_loses_nothing, 0, 12);
+    tcase_add_loop_test(tcase, truncated_file_is_salvaged_without_its_index, 0, 2);
+    tcase_add_test(tcase, missing_file_fences_its_bounds);
+    tcase_add_test(tcase, io_error_fences_until_the_block_is_readable);
+    tcase_add_test(tcase, export_finds_corruption_and_is_refused);
+    tcase_add_test(tcase, fenced_tombstones_are_not_purged);
+    tcase_add_test(tcase, cleared_range_is_unrepaired);
+    tcase_add_test(tcase, fences_are_bounded_and_hold_without_the_manifest);
+    tcase_add_test(tcase, scrubber_keeps_its_rate_and_ignores_the_cache);
+    tcase_add_test(tcase, crash_during_salvage_keeps_the_fence);
+    tcase_add_loop_test(tcase, corrupt_commit_log_fences_every_table, 0, 3);
+    suite_add_tcase(suite, tcase);
+    return ck_main(suite);
+}
