@@ -3,7 +3,10 @@
  */
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/checksum.h"
 #include "base/json.h"
@@ -24,17 +27,24 @@ struct kind {
 static struct {
     pthread_mutex_t mutex;
     struct kind kinds[KINDS];
-    bool json;
+    bool json, to_journal;
 } state = {.mutex = PTHREAD_MUTEX_INITIALIZER};
 
 static const char *const names[] = {"ERROR", "WARN", "INFO", "DEBUG", "TRACE"};
 
+/* Returns true if stderr is connected to the systemd journal, which adds its own timestamps. The
+ * variable alone proves nothing, because a child with a redirected stderr inherits it. */
+static bool is_journal(void)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    unsigned long long device, inode;
+    struct stat st;
+    return stream && sscanf(stream, "%llu:%llu", &device, &inode) == 2 &&
+           fstat(STDERR_FILENO, &st) == 0 && st.st_dev == device && st.st_ino == inode;
+}
+
 static void put_line(enum base_log_level level, const char *text)
 {
-    if (!state.json) {
-        fprintf(stderr, "%-5s %s\n", names[level], text);
-        return;
-    }
     struct base_buf line;
     struct timespec now;
     struct tm utc;
@@ -43,6 +53,13 @@ static void put_line(enum base_log_level level, const char *text)
     gmtime_r(&now.tv_sec, &utc);
     size_t len = strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S", &utc);
     snprintf(time + len, sizeof time - len, ".%03ldZ", now.tv_nsec / 1000000);
+    if (!state.json) {
+        if (state.to_journal)
+            fprintf(stderr, "%-5s %s\n", names[level], text);
+        else
+            fprintf(stderr, "%s %-5s %s\n", time, names[level], text);
+        return;
+    }
     base_buf_init(&line, (size_t)1 << 16);
     if (base_buf_printf(&line, "{\"time\": \"%s\", \"level\": \"%s\", \"message\": ", time,
                         names[level]) == BASE_OK &&
@@ -116,6 +133,7 @@ bool cli_log_format(const char *name)
 
 void cli_log_init(struct base_log *log)
 {
+    state.to_journal = is_journal();
     base_log_init(log, BASE_LOG_INFO, write_log);
 }
 

@@ -18,6 +18,7 @@ struct daemon {
     struct net_loop *loop;
     struct net_watch signals;
     struct net_task ready;
+    bool is_stopping;
     bool was_ready; /* the cluster's thread's */
 };
 
@@ -37,6 +38,8 @@ static int catch_signals(struct daemon *d, struct base_err *err)
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGINT);
     pthread_sigmask(SIG_BLOCK, &set, NULL);
+    signal(SIGXFSZ, SIG_IGN); /* the write fails with EFBIG, which counts as a full disk */
+    signal(SIGPIPE, SIG_IGN); /* the reader of the log may exit */
     d->signals.ready = on_signal;
     d->signals.fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     if (d->signals.fd < 0)
@@ -47,8 +50,8 @@ static int catch_signals(struct daemon *d, struct base_err *err)
 /* On this thread's loop, which runs when the node is open: only then does all of it serve. */
 static void on_ready(struct net_task *task)
 {
-    (void)task;
-    nodei_tell_supervisor("READY=1\nSTATUS=serving");
+    if (!BASE_CONTAINER(task, struct daemon, ready)->is_stopping)
+        nodei_tell_supervisor("READY=1\nSTATUS=serving");
 }
 
 /* On the cluster's thread. */
@@ -95,8 +98,13 @@ int node_daemon_run(const struct node_daemon_config *config, struct base_err *er
         base_logf(config->node.log, BASE_LOG_INFO, "draining");
         nodei_tell_supervisor("STOPPING=1\nSTATUS=draining");
     }
+    d.is_stopping = true;
     if (d.node)
         node_release(d.node);
+    if (d.loop) { /* the node may have posted `ready` after the loop had stopped */
+        net_loop_stop(d.loop);
+        (void)!net_loop_run(d.loop, NULL);
+    }
     if (d.signals.fd >= 0) {
         net_loop_unwatch(d.loop, &d.signals);
         close(d.signals.fd);

@@ -100,8 +100,8 @@ const char *repl_stage_text(const struct repl *repl);
 struct base_schema *repl_schema(const struct repl *repl); /* borrowed */
 struct ring_state *repl_ring(const struct repl *repl);    /* borrowed */
 uint64_t repl_epoch(const struct repl *repl);
-/* Fills `report` with all degraded states of this node (base/health/degraded.h), including those that the
- * report_degraded port adds. A coordinator-only node has none. */
+/* Fills `report` with this node's degraded states (base/health/degraded.h), also those that
+ * the report_degraded port adds. A coordinator-only node has none. */
 void repl_get_degraded(struct repl *repl, struct base_degraded *report);
 bool repl_is_alive(const struct repl *repl, struct base_uuid host_id);
 /* Of the keyspace of this name as the current snapshot has it. Borrowed until the next event; NULL:

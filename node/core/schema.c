@@ -135,6 +135,8 @@ static int open_table(struct node *node, const struct base_table *table, struct 
     char name[2 * BASE_NAME_LEN_MAX + 2];
     struct lsm_table_desc desc;
     struct lsm_table *stored;
+    if (lsm_table_find(node->store, table->id))
+        return BASE_OK; /* left by an earlier attempt at the same change */
     nodei_table_desc(table, name, &desc);
     desc.keep_deletions = node->settings.listens || /* nodei_own_tokens says from when */
                           base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_DISABLED;
@@ -396,6 +398,17 @@ static void drop_from_store(struct node *node, const struct base_change *change,
     }
 }
 
+/* Returns true if the catalog has this entry at `epoch`: an earlier attempt recorded it. */
+static bool is_recorded(struct node *node, uint64_t epoch, struct base_slice entry)
+{
+    struct base_buf stored;
+    base_buf_init(&stored, NODEI_CHANGE_SIZE_MAX);
+    const bool same = cat_log_get(node->catalog, epoch, &stored, NULL) == BASE_OK &&
+                      base_slice_equal(base_buf_view(&stored), entry);
+    base_buf_fini(&stored);
+    return same;
+}
+
 /* One change, from the log's entry on: `ring` is the encoded members that it leads to, or empty.
  * `after` is borrowed. */
 int nodei_schema_carry_out(struct node *node, const struct base_change *change,
@@ -412,6 +425,8 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
                                           .bytes = REPL_LOG_BYTES_MAX,
                                           .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
         rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
+        if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
+            rc = BASE_OK;
         if (rc != BASE_OK && change->kind == BASE_CHANGE_TABLE_CREATE)
             drop_table(node, base_schema_table(after, change->keyspace, change->name)->id);
     }
@@ -420,6 +435,10 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
         return rc;
     }
     rc = follow_store(node, change, before, after, err);
+    if (rc != BASE_OK && ring.len) { /* a member repeats the change, and publishes it then */
+        base_schema_release(before);
+        return rc;
+    }
     if (rc != BASE_OK)
         base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
     nodei_schema_publish(node, base_schema_acquire(after));
@@ -483,14 +502,17 @@ static int install(struct node *node, struct base_schema *after, struct base_sli
     if (rc == BASE_OK) {
         rc =
             cat_log_install(node->catalog, after, ring, TRUNCATING, base_buf_view(&truncated), err);
+        uint64_t first;
+        if (rc == BASE_E_STALE && cat_log_first(node->catalog, &first, NULL) == BASE_OK &&
+            first == after->epoch + 1)
+            rc = BASE_OK; /* an earlier attempt recorded it */
         for (size_t i = 0; rc != BASE_OK && i < after->table_count; i++)
             if (is_new(before, after->tables_by_id[i]))
                 drop_table(node, after->tables_by_id[i]->id);
     }
-    if (rc == BASE_OK) {
+    if (rc == BASE_OK)
         rc = install_follow(node, before, after, base_buf_view(&truncated), err);
-        if (rc != BASE_OK)
-            base_err_wrap(err, rc, "the state is recorded but not complete; start the node again");
+    if (rc == BASE_OK) {
         nodei_schema_publish(node, base_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
         for (size_t i = 0; i < before->table_count; i++)
@@ -517,9 +539,10 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     if (rc == BASE_OK && joins)
         rc = nodei_forget_void(node->store, node->log, node->identity.host_id, node->schema,
                                op->ring_before, op->ring_after, err);
-    if (rc == BASE_OK && op->kind == REPL_META_INSTALL)
+    const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
+    if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
         rc = install(node, op->schema_after, base_buf_view(&ring), err);
-    else if (rc == BASE_OK)
+    else if (rc == BASE_OK && !is_published)
         rc = nodei_schema_carry_out(node, op->change, op->entry, base_buf_view(&ring),
                                     op->schema_after, err);
     if (rc == BASE_OK && !joins)

@@ -35,7 +35,7 @@ struct repli_part {
     /* A client's request begins. */
     void (*on_request)(struct repl *repl);
     void (*on_unavailable)(struct repl *repl); /* too few replicas answer: who lives, who owns? */
-    /* Adds the part's degraded states (base/health/degraded.h). Called on members only, once a second. */
+    /* Adds the part's degraded states (base/health/degraded.h). Members only; once a second. */
     void (*report_degraded)(const struct repl *repl, struct base_degraded *report);
 };
 

@@ -194,7 +194,7 @@ struct repl_meta_op {
     struct base_slice value;
     size_t bytes_max; /* READ_LOG */
     struct base_buf *buf;
-    /* those that fail but READ_LOG stop the node's part in the log: IO, STOPPED; STALE never */
+    /* A failed APPEND or INSTALL is repeated unchanged, so all its steps must be idempotent. */
     int rc;
     struct base_err err;
     void *ctx;

@@ -11,8 +11,9 @@
  *     answered STALE.
  *  4. While an entry is being made durable no vote is given for its place (a sole voter decides by
  *     making it durable: proposer.c).
- *  5. After a PUT that failed nobody knows which record is durable: this node votes no more until
- *     it is opened again. */
+ *  5. After a failed PUT the disk holds either record. The request is refused and voting continues
+ *     from the old record, which the next PUT replaces. If a restart finds the new one instead,
+ *     that is the same as if the request had arrived just before the crash. */
 #include "base/log.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
@@ -175,9 +176,9 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
 {
     const struct repli_acceptor *a = acceptor_of(repl);
     *text = "this node's metadata log has stopped";
-    if (!a->failed && request->kind == REPLI_ACCEPTOR_END)
+    if (request->kind == REPLI_ACCEPTOR_END)
         return BASE_OK;
-    if (a->failed || repl->metadata->stopped || repli_acceptor_has_ended(repl))
+    if (repl->metadata->stopped || repli_acceptor_has_ended(repl))
         return BASE_E_STOPPED;
     if (request->kind == REPLI_ACCEPTOR_FOLLOW)
         return BASE_OK;
@@ -263,9 +264,8 @@ static void put_ended(struct repl *repl)
     a->putting = false;
     repl->meta_ops--;
     if (a->put.rc != BASE_OK) {
-        a->failed = true;
-        base_logf(repl->ports.log, BASE_LOG_ERROR,
-                  "metadata: the vote could not be made durable, this node votes no more: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "metadata: a vote could not be made durable and is refused: %s",
                   a->put.err.text[0] ? a->put.err.text : base_err_words(a->put.rc));
         refuse(repl, dequeue(a), BASE_E_STOPPED, "the vote could not be made durable");
         return;
@@ -336,6 +336,8 @@ void repli_acceptor_go_on(struct repl *repl)
     a->stepping = true;
     while (a->first && !a->putting && !repl->metadata->learner.current && step_one(repl))
         ;
+    while (a->first && !a->putting && repli_learner_failure(repl)) /* 4, for an unknown time */
+        refuse(repl, dequeue(a), BASE_E_STOPPED, repli_learner_failure(repl));
     a->stepping = false;
 }
 
@@ -357,7 +359,7 @@ void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *req
 bool repli_acceptor_is_fresh(const struct repl *repl)
 {
     const struct repli_acceptor *a = acceptor_of(repl);
-    return !a->putting && !a->first && !a->failed &&
+    return !a->putting && !a->first &&
            (a->now.epoch != repl_epoch(repl) + 1 || a->now.accepted.round == 0);
 }
 

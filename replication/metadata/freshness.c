@@ -74,6 +74,8 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
     if (m->stopped)
         base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "the metadata log has stopped: %s",
                           m->stopped_text);
+    if (repli_learner_failure(repl))
+        base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "%s", repli_learner_failure(repl));
     if (f->wanted_epoch <= repl_epoch(repl) ||
         (f->was_current && repli_now(repl) - f->wanted_since_ns < LAG_GRACE_NS))
         return;

@@ -15,7 +15,9 @@
  *  6. A checkpoint is installed in the place of all entries up to its epoch when it is whole and
  *     still ahead of us; no entry is made durable meanwhile (`current` is one or the other).
  *  7. While target is beyond what we have, a call or the timer is pending, or entries are being
- *     applied; attempts end, and who tells of an epoch begins them anew. */
+ *     applied; attempts end, and who tells of an epoch begins them anew.
+ *  8. If `current` cannot be made durable, the same operation is repeated until it succeeds. The
+ *     node neither votes nor proposes meanwhile, because the entry may already be on the disk. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
@@ -35,8 +37,9 @@
 #define WAIT_MAX_NS UINT64_C(2000000000)
 #define REFUSALS_MAX 5u /* of one entry; then the log stops here */
 #define NOMEM_WAIT_NS UINT64_C(1000000000)
-#define RECOVER_ATTEMPTS 3u            /* that brought nothing; then the voters are asked … */
-#define RECOVER_NS UINT64_C(300000000) /* … not more often than this */
+#define RETRY_MAX_NS UINT64_C(1000000000) /* between attempts to make an entry durable */
+#define RECOVER_ATTEMPTS 3u               /* that brought nothing; then the voters are asked … */
+#define RECOVER_NS UINT64_C(300000000)    /* … not more often than this */
 
 static struct repli_learner *learner_of(const struct repl *repl)
 {
@@ -115,10 +118,23 @@ void repli_metadata_learn(struct repl *repl, uint64_t epoch, struct base_slice e
 
 /* Applying. */
 
-static void retry_fired(struct repl *repl, struct repli_timer *timer)
+const char *repli_learner_failure(const struct repl *repl)
 {
-    (void)timer;
-    pump(repl);
+    return learner_of(repl)->failures ? learner_of(repl)->failure : NULL;
+}
+
+static void schedule_retry(struct repl *repl)
+{
+    struct repli_learner *l = learner_of(repl);
+    snprintf(l->failure, sizeof l->failure, "%s %llu could not be made durable: %.180s",
+             l->append.kind == REPL_META_INSTALL ? "the metadata at epoch" : "metadata entry",
+             (unsigned long long)l->current->epoch,
+             l->append.err.text[0] ? l->append.err.text : base_err_words(l->append.rc));
+    if (l->failures++ == 0)
+        base_logf(repl->ports.log, BASE_LOG_ERROR, "%s; retrying until it succeeds", l->failure);
+    const uint64_t wait_ns = WAIT_MIN_NS * l->failures;
+    repli_timer_arm_after(repl, &l->retry, wait_ns < RETRY_MAX_NS ? wait_ns : RETRY_MAX_NS);
+    repli_metadata_fail_proposals(repl, BASE_E_UNAVAILABLE, l->failure);
 }
 
 /* The current entry's end. */
@@ -129,29 +145,48 @@ static void append_ended(struct repl *repl)
     bool installs = l->append.kind == REPL_META_INSTALL;
     BASE_ASSERT(current && (installs ? current->epoch > repl_epoch(repl)
                                      : current->epoch == repl_epoch(repl) + 1));
-    l->current = NULL;
+    l->is_appending = false;
     repl->meta_ops--;
     if (l->append.rc != BASE_OK) {
-        char text[sizeof repl->metadata->stopped_text];
-        snprintf(text, sizeof text, "%s %llu could not be made durable: %.150s",
-                 installs ? "the state at epoch" : "entry", (unsigned long long)current->epoch,
-                 l->append.err.text[0] ? l->append.err.text : base_err_words(l->append.rc));
-        repli_applied_fini(&l->applied);
-        repli_metadata_stop(repl, BASE_LOG_ERROR, text);
-    } else {
-        struct base_schema *schema = l->applied.schema;
-        struct ring_state *ring = l->applied.ring;
-        l->applied.schema = NULL;
-        l->applied.ring = NULL;
-        repli_applied_fini(&l->applied);
-        base_trace(repl->ports.log, "entry %llu: applied", (unsigned long long)current->epoch);
-        if (!current->entry.len)
-            repli_metadata_installed(repl, schema, ring);
-        else
-            repli_metadata_applied(repl, base_buf_view(&current->entry), schema, ring);
-        repli_acceptor_go_on(repl);
+        schedule_retry(repl);
+        return;
     }
+    if (l->failures)
+        base_logf(repl->ports.log, BASE_LOG_INFO, "metadata: the log has resumed at epoch %llu",
+                  (unsigned long long)current->epoch);
+    l->failures = 0;
+    l->current = NULL;
+    struct base_schema *schema = l->applied.schema;
+    struct ring_state *ring = l->applied.ring;
+    l->applied.schema = NULL;
+    l->applied.ring = NULL;
+    repli_applied_fini(&l->applied);
+    base_trace(repl->ports.log, "entry %llu: applied", (unsigned long long)current->epoch);
+    if (!current->entry.len)
+        repli_metadata_installed(repl, schema, ring);
+    else
+        repli_metadata_applied(repl, base_buf_view(&current->entry), schema, ring);
+    repli_acceptor_go_on(repl);
     learned_free(current);
+}
+
+static void submit_append(struct repl *repl)
+{
+    struct repli_learner *l = learner_of(repl);
+    l->is_appending = true;
+    repl->meta_ops++;
+    base_err_clear(&l->append.err);
+    if (repl->ports.meta->ops->submit(repl->ports.meta, &l->append) == REPL_DONE)
+        append_ended(repl);
+}
+
+static void retry_fired(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_learner *l = learner_of(repl);
+    (void)timer;
+    if (l->current && !l->is_appending && !repl->metadata->stopped)
+        submit_append(repl);
+    pump(repl);
 }
 
 static void append_done(struct repl_meta_op *op)
@@ -244,7 +279,6 @@ static bool apply_first(struct repl *repl)
     l->current = queue_take(l);
     bool begins_group = l->applied.ring->epoch != l->current->epoch;
     l->current->epoch = l->applied.ring->epoch;
-    repl->meta_ops++;
     l->append = (struct repl_meta_op){
         .kind = begins_group ? REPL_META_INSTALL : REPL_META_APPEND,
         .done = append_done,
@@ -298,7 +332,6 @@ static bool begin_install(struct repl *repl)
     l->schema = NULL;
     l->ring = NULL;
     forget_checkpoint(l);
-    repl->meta_ops++;
     l->append = (struct repl_meta_op){
         .kind = REPL_META_INSTALL,
         .done = append_done,
@@ -331,9 +364,7 @@ static void pump(struct repl *repl)
             learned_free(queue_take(l));
         if (!begin_next(repl))
             break;
-        if (repl->ports.meta->ops->submit(repl->ports.meta, &l->append) == REPL_PENDING)
-            break;
-        append_ended(repl);
+        submit_append(repl);
     }
     l->pumping = false;
     fetch_entries(repl);
@@ -712,8 +743,12 @@ void repli_learner_open(struct repl *repl)
 void repli_learner_close(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
-    BASE_ASSERT(!l->current);
+    BASE_ASSERT(!l->is_appending);
     BASE_ASSERT(!l->serving);
+    if (l->current) {
+        repli_applied_fini(&l->applied);
+        learned_free(l->current);
+    }
     while (l->queue)
         learned_free(queue_take(l));
     forget_checkpoint(l);

@@ -140,6 +140,17 @@ void repli_metadata_installed(struct repl *repl, struct base_schema *schema,
     repli_proposer_go_on(repl);
 }
 
+void repli_metadata_fail_proposals(struct repl *repl, int rc, const char *text)
+{
+    struct repli_proposal *list = take_all(repl);
+    for (struct repli_proposal *next; list; list = next) {
+        next = list->next;
+        outcome_set(list->change, list->accept_sent ? BASE_E_UNKNOWN : rc, text);
+        proposal_finish(repl, list);
+    }
+    repli_acceptor_go_on(repl);
+}
+
 void repli_metadata_stop(struct repl *repl, enum base_log_level level, const char *text)
 {
     struct repli_metadata *m = repl->metadata;
@@ -147,14 +158,7 @@ void repli_metadata_stop(struct repl *repl, enum base_log_level level, const cha
     snprintf(m->stopped_text, sizeof m->stopped_text, "%s", text);
     base_logf(repl->ports.log, level,
               "metadata: %s: this node takes no further part in the metadata log", text);
-    struct repli_proposal *list = take_all(repl);
-    for (struct repli_proposal *next; list; list = next) {
-        next = list->next;
-        outcome_set(list->change, list->accept_sent ? BASE_E_UNKNOWN : BASE_E_STOPPED,
-                    m->stopped_text);
-        proposal_finish(repl, list);
-    }
-    repli_acceptor_go_on(repl);
+    repli_metadata_fail_proposals(repl, BASE_E_STOPPED, m->stopped_text);
 }
 
 /* Changes. */
@@ -195,6 +199,11 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
     if (repl->metadata->stopped)
         return base_err_set(err, BASE_E_STOPPED, "the metadata log has stopped here: %s",
                             repl->metadata->stopped_text);
+    if (repli_learner_failure(repl))
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "this node cannot change the schema or the ring now (%s); use another "
+                            "node, or retry when the cause is removed",
+                            repli_learner_failure(repl));
     if (proposer_of(repl)->count >= PROPOSALS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED, "%d changes of schema or members wait already",
                             PROPOSALS_MAX);
@@ -254,7 +263,7 @@ void repli_metadata_recover(struct repl *repl)
 {
     struct repl_change *change = &repl->metadata->recovery;
     if (proposer_of(repl)->first || repl->metadata->stopped || repl->closing ||
-        ring_voter_count(repl->ring) == 0)
+        repli_learner_failure(repl) || ring_voter_count(repl->ring) == 0)
         return;
     struct repli_proposal *proposal = calloc(1, sizeof *proposal);
     if (!proposal)

@@ -87,8 +87,6 @@ struct repli_acceptor {
     /* those that wait; the first is the one that `put` is for */
     struct repli_acceptor_request *first, **last;
     size_t waiting;
-    /* a PUT failed: what is durable is not known; it votes no more */
-    bool failed;
 };
 BASE_MUST int repli_acceptor_open(struct repl *repl, struct base_slice record,
                                   struct base_err *err);
@@ -170,8 +168,11 @@ struct repli_learner {
     struct repli_learned *current;
     struct repli_applied applied;
     struct repl_meta_op append;
+    bool is_appending; /* `append` is pending at the port */
     bool pumping;
-    struct repli_timer retry; /* out of memory: again */
+    struct repli_timer retry; /* after a failed `append`, or when memory ran out */
+    unsigned failures;        /* of `append` for the current entry */
+    char failure[256];        /* the last one's message */
     uint64_t refused;         /* the entry that did not apply last, … */
     unsigned refusals;        /* … so many times in a row */
     /* fetching */
@@ -195,6 +196,8 @@ struct repli_learner {
 };
 void repli_learner_open(struct repl *repl);
 void repli_learner_close(struct repl *repl);
+/* Returns why the next entry could not be made durable while it is being retried, or else NULL. */
+const char *repli_learner_failure(const struct repl *repl);
 /* Fetch from this peer, who has applied `epoch` (a node that knows no member yet). */
 void repli_learner_follow(struct repl *repl, struct repli_peer source, uint64_t epoch);
 /* The first byte of a META_FETCH's answer; bit 0 of a request's flags asks for a piece. CUT: the
@@ -318,7 +321,7 @@ struct repli_metadata {
     struct repli_agreement *agreements;
     struct repli_regroup *regroup; /* under way, or NULL */
     uint64_t not_recovery;         /* an entry for which no RECOVER was chosen, or 0 */
-    bool stopped;                  /* an entry could not be applied or made durable */
+    bool stopped;                  /* an entry cannot be applied, or the node has left */
     char stopped_text[256];
 };
 /* The bytes of a change as an entry, with an id of its own, appended to `entry`. STALE, LIMIT,
@@ -344,6 +347,9 @@ void repli_metadata_applied(struct repl *repl, struct base_slice entry, struct b
  * are told STALE; one that may have been taken by then, UNKNOWN. */
 void repli_metadata_installed(struct repl *repl, struct base_schema *schema,
                               struct ring_state *ring);
+/* Ends all proposals with `text`: as UNKNOWN if they may still be chosen, and otherwise with `rc`.
+ * Votes that were waiting for the learner are answered. */
+void repli_metadata_fail_proposals(struct repl *repl, int rc, const char *text);
 /* No entry will be applied any more. */
 void repli_metadata_stop(struct repl *repl, enum base_log_level level, const char *text);
 /* Is this the body of our cluster (or are we in none and it says so)? */

@@ -37,7 +37,7 @@ void cf_options_draw(struct cf_options *o, struct rng *rng, const struct cluster
         o->allowed[CF_power] = false; /* the mode does not promise what is acknowledged */
     o->at_batch_percent = o->allowed[CF_kill] ? (unsigned)rng_below(rng, 60) : 0;
     o->allowed[CF_kill_two] &= o->allowed[CF_kill];
-    o->allowed[CF_restart_stopped] = o->allowed[CF_disk_error] || o->allowed[CF_catalog_error];
+    o->allowed[CF_restart_stopped] = o->allowed[CF_disk_error];
 }
 
 void cf_options_print(const struct cf_options *o, FILE *out)
@@ -162,20 +162,11 @@ static bool take_down(struct cf_faults *f, enum cf_kind kind)
     return true;
 }
 
-/* It writes no more, whether anybody has noticed it yet or not. */
-static bool is_stopped(const struct cluster_node *node)
-{
-    struct lsm_stats stats = {0};
-    if (node->store)
-        lsm_get_stats(node->store, &stats);
-    return stats.stopped || node->stopped.code;
-}
-
 static bool restart_stopped(struct cf_faults *f)
 {
     for (size_t i = 0; i < f->w->options.nodes; i++) {
         struct cluster_node *node = &f->w->nodes[i];
-        if (!cluster_node_is_up(node) || node->paused || !is_stopped(node) ||
+        if (!cluster_node_is_up(node) || node->paused || !cluster_node_is_stopped(node) ||
             cluster_is_posted(&f->nodes[i].event))
             continue;
         cl_kill(f->load, node, false);
@@ -405,8 +396,10 @@ void cf_heal(struct cf_faults *f)
         disk_heals(node);
         if (node->paused)
             cluster_node_resume(node);
+        if (cluster_node_is_up(node) && cluster_node_is_stopped(node) && !f->counts[CF_disk_error])
+            cluster_fail(w, "%s: its store has stopped without an I/O error", node->address);
         bool drained = cluster_node_is_up(node) && repl_stage(node->repl) == REPL_DRAINED;
-        if (drained || (cluster_node_is_up(node) && is_stopped(node)))
+        if (drained || (cluster_node_is_up(node) && cluster_node_is_stopped(node)))
             cl_kill(f->load, node, false);
         if (!node->outside && !cluster_node_is_up(node) && !cluster_node_start(node, &err))
             cluster_fail(w, "%s does not start although its disk is whole: %s", node->address,

@@ -104,7 +104,8 @@ static void look(struct cluster_world *w, struct cluster_event *event)
     struct cmb_members *m = BASE_CONTAINER(event, struct cmb_members, look);
     for (size_t i = 0; i < w->options.nodes; i++) {
         struct cluster_node *node = &w->nodes[i];
-        if (node->outside || !cluster_node_is_up(node) || node->paused || node->stopped.code ||
+        if (node->outside || !cluster_node_is_up(node) || node->paused ||
+            cluster_node_is_stopped(node) ||
             (repl_stage(node->repl) != REPL_REFUSED && repl_stage(node->repl) != REPL_LEFT))
             continue;
         if (ring_member_find(m->load->log.ring, node->host_id) >= 0)

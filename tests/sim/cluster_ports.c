@@ -161,6 +161,14 @@ int cluster_follow_ring(struct cluster_node *node, const struct base_schema *sch
     return BASE_OK;
 }
 
+bool cluster_node_is_stopped(const struct cluster_node *node)
+{
+    struct lsm_stats stats = {0};
+    if (node->store)
+        lsm_get_stats(node->store, &stats);
+    return stats.stopped;
+}
+
 void cluster_store_close(struct cluster_node *node, bool crash)
 {
     struct base_err err = {0};
@@ -365,9 +373,6 @@ static void store_carry_out(struct cluster_node *node, struct repl_store_op *op)
         op->rc = node->fs ? nodei_blocks_do(node->store, op->blocks, &op->err) : BASE_OK;
         break;
     }
-    if (op->kind == REPL_STORE_WRITE && (op->rc == BASE_E_IO || op->rc == BASE_E_STOPPED) &&
-        !node->stopped.code)
-        node->stopped = op->err;
     cluster_work_post(node);
 }
 
@@ -435,6 +440,17 @@ static void tell_state(struct cluster_node *node, const struct repl_meta_op *op)
                               cluster_state_digest(op->schema_after, op->ring_after));
 }
 
+/* Returns true if a failed attempt at this operation has reached the catalog all the same. */
+static bool is_recorded(struct cluster_node *node, const struct repl_meta_op *op)
+{
+    struct base_schema *schema;
+    if (cat_schema_load(node->catalog, &schema, NULL) != BASE_OK)
+        return false;
+    const bool recorded = schema->epoch == op->epoch;
+    base_schema_release(schema);
+    return recorded;
+}
+
 static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
 {
     struct base_schema *before;
@@ -444,9 +460,7 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
                      node->address, (unsigned long long)op->epoch,
                      (unsigned long long)op->schema_after->epoch,
                      (unsigned long long)op->ring_after->epoch);
-    int rc = cat_schema_load(node->catalog, &before, &op->err);
-    if (rc != BASE_OK)
-        return rc;
+    before = base_schema_acquire(repl_schema(node->repl));
     if (before->epoch + 1 != op->epoch)
         cluster_fail(node->world, "%s: appends entry %llu after %llu", node->address,
                      (unsigned long long)op->epoch, (unsigned long long)before->epoch);
@@ -455,10 +469,10 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
         cluster_fail(node->world, "%s: keeps %llu entries", node->address,
                      (unsigned long long)op->keep_entries);
     base_buf_init(&ring, 64u << 20);
-    rc = ring_state_encode(op->ring_after, &ring);
+    int rc = ring_state_encode(op->ring_after, &ring);
     if (rc == BASE_OK)
         rc = before_append(node, op, &op->err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !is_recorded(node, op))
         rc = cat_log_append(node->catalog, op->epoch, op->entry, op->schema_after,
                             base_buf_view(&ring), &keep, &op->err);
     base_buf_reset(&ring);
@@ -490,7 +504,7 @@ static int install_in_catalog(struct cluster_node *node, struct repl_meta_op *op
         node->world->on_append(node, op->epoch, op->entry);
     base_buf_init(&ring, 64u << 20);
     int rc = ring_state_encode(op->ring_after, &ring);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !is_recorded(node, op))
         rc = cat_log_install(node->catalog, op->schema_after, base_buf_view(&ring), "truncating",
                              (struct base_slice){0}, &op->err);
     base_buf_fini(&ring);
@@ -501,11 +515,9 @@ static int install_in_catalog(struct cluster_node *node, struct repl_meta_op *op
 
 static int meta_install(struct cluster_node *node, struct repl_meta_op *op)
 {
-    struct base_schema *before;
+    struct base_schema *before = base_schema_acquire(repl_schema(node->repl));
     const struct base_schema *after = op->schema_after;
-    int rc = cat_schema_load(node->catalog, &before, &op->err);
-    if (rc != BASE_OK)
-        return rc;
+    int rc = BASE_OK;
     if (before->epoch >= op->epoch)
         cluster_fail(node->world, "%s: installs the state at %llu over %llu", node->address,
                      (unsigned long long)op->epoch, (unsigned long long)before->epoch);
@@ -566,9 +578,6 @@ static void meta_carry_out(struct cluster_node *node, struct repl_meta_op *op)
         op->rc = meta_read_log(node, op);
         break;
     }
-    bool cut_off = op->kind == REPL_META_READ_LOG && op->rc == BASE_E_NOTFOUND;
-    if (op->rc != BASE_OK && !cut_off && !node->stopped.code)
-        node->stopped = op->err;
     cluster_work_post(node);
 }
 

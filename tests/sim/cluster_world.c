@@ -436,7 +436,6 @@ bool cluster_node_start(struct cluster_node *node, struct base_err *err)
     struct cluster_world *w = node->world;
     BASE_ASSERT(node->state == CLUSTER_NODE_DOWN && !node->paused);
     cluster_node_sync_clock(node);
-    base_err_clear(&node->stopped);
     base_err_clear(err);
     node->power_off = false;
     node->generation++;

@@ -172,8 +172,6 @@ struct cluster_node {
     struct cat_catalog *catalog;
     struct sim_executor executor;
     struct sim_random random;
-    /* the first metadata or store operation that failed for good: it wants a restart */
-    struct base_err stopped;
     bool paused;
     uint64_t resumed_ns; /* when it went on last */
     struct cluster_event *held, **held_end;
@@ -273,6 +271,9 @@ void cluster_heal_links(struct cluster_world *w);
 
 extern const struct repl_store_ops cluster_store_ops;
 extern const struct repl_meta_ops cluster_meta_ops;
+/* Returns true if the commit log has stopped after an I/O error. That is the only fault for which a
+ * node is restarted: it must recover by itself from a full disk or a failed catalog write. */
+bool cluster_node_is_stopped(const struct cluster_node *node);
 extern const struct repl_transport_ops cluster_transport_ops;
 
 /* Open the store and its tables as the catalog says, or end it as a crash does. */

@@ -126,7 +126,7 @@ static void mend(void)
         struct cluster_node *node = &lw.w.nodes[i];
         if (node->paused)
             cluster_node_resume(node);
-        if (node->stopped.code && cluster_node_is_up(node))
+        if (cluster_node_is_stopped(node) && cluster_node_is_up(node))
             cluster_node_kill(node, false);
         if (node->state == CLUSTER_NODE_DOWN && !cluster_node_start(node, &err))
             cluster_fail(&lw.w, "node %zu does not start: %s", i, err.text);

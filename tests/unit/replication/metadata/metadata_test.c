@@ -414,8 +414,8 @@ START_TEST(a_stale_change_is_told_at_once)
 }
 END_TEST
 
-/* One node's catalog fails: a vote, or an entry. The others go on; it says why it does not, and is
- * whole after a restart. */
+/* One node's catalog fails: a vote, or an entry. The others go on; it says why it does not, and
+ * resumes without a restart. */
 static enum repl_meta_kind failing;
 static enum repl_answer fail_some(struct repl_meta *meta, struct repl_meta_op *op)
 {
@@ -443,16 +443,18 @@ START_TEST(a_catalog_that_fails)
         c = log_create(1, "ark");
         log_run_until_done(c);
         if (failing == REPL_META_APPEND) {
-            expect(c, BASE_E_STOPPED);
+            expect(c, BASE_E_UNAVAILABLE);
             ck_assert_ptr_nonnull(strstr(c->change.outcome.err.text, "the disk says no"));
         } else {
-            expect(c, BASE_OK); /* it votes no more, but may propose */
+            expect(c, BASE_OK); /* it cannot vote, but may propose */
         }
-        cluster_node_kill(&lw.w.nodes[1], false);
         lw.w.nodes[1].meta_port.ops = good;
-        log_start(1);
         log_run_until_even(20 * CLUSTER_S);
         ck_assert(log_has_keyspace(1, "zoo"));
+        cluster_node_kill(&lw.w.nodes[2], false); /* the majority now needs its vote */
+        c = log_create(0, "farm");
+        log_run_until_done(c);
+        expect(c, BASE_OK);
         log_world_end();
     }
 }
@@ -473,11 +475,9 @@ START_TEST(a_checkpoint_that_cannot_be_made_durable)
     ck_assert(!log_has_keyspace(3, "ks5"));
     struct log_change *c = log_create(3, "zoo");
     log_run_until_done(c);
-    expect(c, BASE_E_STOPPED);
+    expect(c, BASE_E_UNAVAILABLE);
     ck_assert_ptr_nonnull(strstr(c->change.outcome.err.text, "the disk says no"));
-    cluster_node_kill(&lw.w.nodes[3], false);
     lw.w.nodes[3].meta_port.ops = good;
-    log_start(3);
     log_run_until_even(20 * CLUSTER_S);
     ck_assert(log_has_keyspace(3, "ks5"));
     log_world_end();
