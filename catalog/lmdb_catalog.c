@@ -29,6 +29,7 @@
 enum { CHECKSUM_LEN = 8, FORMAT_VERSION = 1 };
 /* address space, not disk: the file is as long as its content */
 #define MAP_SIZE ((size_t)16 << 20)
+#define RESERVE_SIZE ((off_t)64 << 10)
 #define MAP_SIZE_MAX ((size_t)1 << 40)
 
 struct lmdb_catalog {
@@ -37,6 +38,7 @@ struct lmdb_catalog {
     MDB_dbi dbi;
     pthread_rwlock_t gate;
     size_t map_size, map_size_max; /* under gate */
+    _Atomic off_t reserved_at;     /* the file's size when reserve_space last succeeded */
     char *dir;                     /* for messages */
 };
 
@@ -234,6 +236,18 @@ static int try_write(struct lmdb_catalog *c, const struct cat_pair *pairs, size_
     return mdb;
 }
 
+/* Allocates RESERVE_SIZE bytes of disk beyond the end of the data file without changing its size.
+ * LMDB grows into them, so a node can still count a start, vote, or record DROP TABLE when the disk
+ * is full. This is best effort: the next write tries again. */
+static void reserve_space(struct lmdb_catalog *c)
+{
+    mdb_filehandle_t fd;
+    struct stat st;
+    if (mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0 && st.st_size != c->reserved_at &&
+        fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, RESERVE_SIZE) == 0)
+        c->reserved_at = st.st_size;
+}
+
 static int lmdb_write(struct cat_catalog *cat, const struct cat_pair *pairs, size_t n,
                       struct base_err *err)
 {
@@ -246,6 +260,8 @@ static int lmdb_write(struct cat_catalog *cat, const struct cat_pair *pairs, siz
     for (;;) {
         size_t seen = 0;
         int mdb = try_write(c, pairs, n, &at, &seen);
+        if (mdb == 0)
+            reserve_space(c);
         if (mdb == MDB_MAP_FULL)
             mdb = grow_map(c, seen);
         else

@@ -43,11 +43,12 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
         return rc;
     }
     pthread_rwlock_wrlock(&store->switch_lock);
+    rc = lsmi_apply_unapplied(store, err);
     pthread_mutex_lock(&table->lock);
     struct lsmi_view *view = table->view;
     bool empty = memtable_is_empty(table->memtable);
     *stale = table->desc->desc.indexer != desc->desc.indexer;
-    if (!*stale && !table->dropped && !table->truncating && (!empty || renew)) {
+    if (rc == BASE_OK && !*stale && !table->dropped && !table->truncating && (!empty || renew)) {
         size_t kept = empty ? 1 : 0; /* an empty one is left out */
         struct lsmi_memtable **memtables = malloc((view->memtable_count + 1) * sizeof *memtables);
         struct lsmi_view *next = NULL;

@@ -705,6 +705,18 @@ int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err)
     return rc;
 }
 
+/* Makes the loaded edits durable without allocating space, by writing the file over itself. */
+static int rewrite_in_place(struct lsmi_manifest *m, const char *path, struct base_err *err)
+{
+    uint8_t *data;
+    size_t len;
+    int rc = read_whole(m->fs, path, &data, &len, err);
+    if (rc == BASE_OK)
+        rc = base_file_write(m->file, 0, data, len, err);
+    free(data);
+    return rc == BASE_OK ? base_file_sync(m->file, err) : rc;
+}
+
 int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const char *dir,
                        struct lsmi_manifest *m, struct base_err *err)
 {
@@ -728,8 +740,8 @@ int lsmi_manifest_open(struct base_fs *fs, struct base_random *random, const cha
     /* The last edit may be in the cache only (its sync failed, or its process died before): what is
      * removed on its word must not be missed when it is gone after a power loss. A second sync
      * would prove nothing. */
-    if (rc == BASE_OK && m->unconfirmed)
-        rc = rewrite(m, err);
+    if (rc == BASE_OK && m->unconfirmed && (rc = rewrite(m, err)) == BASE_E_NOSPACE)
+        rc = rewrite_in_place(m, path, err);
     if (rc != BASE_OK)
         lsmi_manifest_close(m);
     return rc;

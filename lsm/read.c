@@ -294,6 +294,17 @@ static struct lsmi_read *stream_take(struct base_source *reuse)
     return s;
 }
 
+/* Returns false if an acknowledged write is still incomplete for lack of memory. */
+static bool complete_writes(struct lsm_store *store)
+{
+    if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
+        return true;
+    pthread_rwlock_rdlock(&store->switch_lock);
+    const int rc = lsmi_apply_unapplied(store, NULL);
+    pthread_rwlock_unlock(&store->switch_lock);
+    return rc == BASE_OK;
+}
+
 /* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
 static void get_tokens(const struct base_read *cmd, int64_t *first, int64_t *last)
 {
@@ -333,6 +344,10 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
 {
     *out = NULL;
     struct lsmi_read *s = stream_take(reuse);
+    if (s && !complete_writes(table->store)) {
+        stream_close(&s->source);
+        s = NULL;
+    }
     if (!s) {
         close_all(extra, extra_count);
         return base_err_no_memory(err, "read");

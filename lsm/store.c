@@ -191,6 +191,8 @@ static void store_free(struct lsm_store *store)
     pthread_mutex_destroy(&store->transfers_lock);
     pthread_mutex_destroy(&store->fence_lock);
     pthread_mutex_destroy(&store->choose_lock);
+    pthread_mutex_destroy(&store->unapplied_lock);
+    base_buf_fini(&store->unapplied);
     pthread_mutex_destroy(&store->manifest_lock);
     pthread_rwlock_destroy(&store->switch_lock);
     free(store->tables);
@@ -207,6 +209,8 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     pthread_mutex_init(&store->manifest_lock, NULL);
     pthread_mutex_init(&store->choose_lock, NULL);
     pthread_mutex_init(&store->fence_lock, NULL);
+    pthread_mutex_init(&store->unapplied_lock, NULL);
+    base_buf_init(&store->unapplied, SIZE_MAX / 2);
     lsmi_flush_draw(store);
     pthread_mutex_init(&store->transfers_lock, NULL);
     pthread_rwlockattr_t attr;
@@ -217,7 +221,9 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     lsmi_sync_job_init(store);
     store->dir = strdup(options->dir);
     store->cache = lsmi_cache_new(options->cache_size_max);
-    if (!store->dir || !store->cache) {
+    if (!store->dir || !store->cache ||
+        (!options->read_only &&
+         base_buf_reserve(&store->unapplied, LSMI_UNAPPLIED_RESERVE) != BASE_OK)) {
         store_free(store);
         return NULL;
     }
@@ -316,6 +322,8 @@ static int replay_wait(struct lsm_store *store, struct base_err *err)
                 stuck = table, cause = table->flush.job.err;
             pthread_mutex_unlock(&table->lock);
         }
+        if (cause.code == BASE_E_NOSPACE)
+            return BASE_OK; /* exceed the limit to serve reads; the log's size bounds the excess */
         if (stuck)
             return base_err_set(err, cause.code, "flush while replaying: %s", cause.text);
         if (lsmi_stopping(store))
@@ -399,6 +407,8 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     store->replayed = true;
     pthread_rwlock_unlock(&store->switch_lock);
     rc = drop_undeclared(store, err);
+    if (rc == BASE_E_NOSPACE) /* nothing reads these files, and the next open tries again */
+        rc = BASE_OK;
     if (rc == BASE_OK && store->has_index_files)
         rc = lsmi_index_clean(store, err);
     pthread_mutex_unlock(&store->manifest_lock);

@@ -213,6 +213,11 @@ struct lsm_store {
     atomic_bool full_said;
     _Atomic uint64_t memtable_bytes, flushing_bytes;
     _Atomic uint64_t flushed_bytes, flushes, compactions, compacted_read, compacted_written;
+    /* write.c: logged groups that memtables had no memory for, each as position le64, length le64
+     * and mutations. The lock is taken after switch_lock. */
+    pthread_mutex_t unapplied_lock;
+    struct base_buf unapplied;
+    atomic_bool has_unapplied;
     /* blocks on their way to other stores and from them */
     pthread_mutex_t transfers_lock; /* of the lists; taken with no other */
     struct lsmi_export *exports;
@@ -411,6 +416,11 @@ void lsmi_imports_close(struct lsm_store *store);
 
 /* write.c. */
 
+/* Allocated in advance for `unapplied`, which is needed exactly when memory has run out. */
+#define LSMI_UNAPPLIED_RESERVE ((1u << 20) + 4096)
+/* Completes the groups that were logged but not wholly applied. It must succeed before a read, a
+ * write or a memtable switch. The caller holds switch_lock. After NOMEM it is repeated. */
+BASE_MUST int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err);
 void lsmi_sync_job_init(struct lsm_store *store);
 /* Apply one mutation that is in the log at `position` (0: in no log). Under switch_lock, shared. */
 BASE_MUST int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t position,

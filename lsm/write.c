@@ -301,18 +301,78 @@ static int group_apply(struct base_slice group, size_t count, struct group_index
     return rc;
 }
 
-/* A group that is in the log could not be applied. When nothing of it was, the log is told so. Else
- * only a restart can make it whole: replay applies all of it. */
-static void group_failed(struct lsm_store *store, uint64_t position, size_t applied,
+/* Applies each mutation of a checked group again; those that are there already change nothing. */
+static int reapply_group(struct lsm_store *store, struct base_slice group, uint64_t position,
                          struct base_err *err)
 {
+    struct base_reader in = base_reader(group);
+    struct base_mutation m;
+    int rc = BASE_OK;
+    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+        struct lsm_table *table = lsmi_table_lookup(store, m.table_id); /* NULL: dropped since */
+        if (table)
+            rc = lsmi_apply(table, &m, position, err);
+    }
+    return rc;
+}
+
+int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
+        return rc;
+    pthread_mutex_lock(&store->unapplied_lock);
+    struct base_buf *all = &store->unapplied;
+    while (rc == BASE_OK && all->len) {
+        const size_t len = (size_t)base_get_le64(all->data + 8);
+        rc = reapply_group(store, base_slice(all->data + 16, len), base_get_le64(all->data), err);
+        if (rc == BASE_OK) {
+            all->len -= 16 + len;
+            memmove(all->data, all->data + 16 + len, all->len);
+        }
+    }
+    atomic_store(&store->has_unapplied, rc != BASE_OK);
+    pthread_mutex_unlock(&store->unapplied_lock);
+    return rc;
+}
+
+/* Keeps a copy of the group for lsmi_apply_unapplied. Returns false if there is no room for it. */
+static bool defer_group(struct lsm_store *store, struct base_slice group, uint64_t position)
+{
+    struct base_buf *all = &store->unapplied;
+    pthread_mutex_lock(&store->unapplied_lock);
+    const bool kept = base_buf_reserve(all, 16 + group.len) == BASE_OK &&
+                      base_buf_put_le64(all, position) == BASE_OK &&
+                      base_buf_put_le64(all, group.len) == BASE_OK &&
+                      base_buf_put_slice(all, group) == BASE_OK;
+    if (kept)
+        atomic_store(&store->has_unapplied, true);
+    pthread_mutex_unlock(&store->unapplied_lock);
+    struct base_reader in = base_reader(group);
+    struct base_mutation m;
+    while (kept && base_reader_left(&in) && base_mutation_decode(&in, &m))
+        note_position(lsmi_table_lookup(store, m.table_id), position); /* retains the log record */
+    return kept;
+}
+
+/* Handles a logged group that failed with `rc` after `applied` of its mutations, and returns the
+ * write's result. If nothing was applied, the record is cancelled. Otherwise the write succeeds,
+ * because the rest is applied before anything can be read. If even that cannot be arranged, the
+ * store stops, and the replay after a restart makes the group whole. */
+static int recover_group(struct lsm_store *store, struct base_slice group, uint64_t position,
+                         size_t applied, int rc, struct base_err *err)
+{
     if (applied == 0 && (position == 0 || lsmi_log_cancel(store->log, position, NULL) == BASE_OK))
-        return;
+        return rc;
+    if (rc == BASE_E_NOMEM && lsmi_log_usable(store->log, NULL) == BASE_OK &&
+        defer_group(store, group, position))
+        return BASE_OK;
     struct base_err cause;
     base_err_set(&cause, BASE_E_STOPPED, "a logged group was applied in part (%s)",
                  err ? err->text : "");
     lsmi_log_stop(store->log, &cause);
     base_logf(store->options.log, BASE_LOG_ERROR, "%s", cause.text);
+    return rc;
 }
 
 /* Appends the mutations of a checked group that no TRUNCATE has removed. The caller holds
@@ -383,6 +443,8 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         base_buf_fini(&rest);
         return rc;
     }
+    if (rc == BASE_OK)
+        rc = lsmi_apply_unapplied(store, err);
     if (rc == BASE_OK && durability != LSM_DURABLE_MEMORY)
         rc = lsmi_log_append(store->log, group, (uint32_t)mutation_count, &position, err);
     else if (rc == BASE_OK)
@@ -392,7 +454,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
                  ? lsmi_apply(index.entries[0].table, &first, position, err)
                  : group_apply(group, mutation_count, &index, position, &applied, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
-            group_failed(store, position, applied, err);
+            rc = recover_group(store, group, position, applied, rc, err);
     }
     pthread_rwlock_unlock(&store->switch_lock);
     free_index(&index);

@@ -2,6 +2,7 @@
 noinst_LTLIBRARIES += libnet.la
 libnet_la_LIBADD = $(CURL_LIBS) $(MHD_LIBS) $(GNUTLS_LIBS)
 libnet_la_SOURCES = \
+	net/acceptor.c \
 	net/address.c \
 	net/byte_stream.c \
 	net/byte_stream.h \

@@ -18,13 +18,11 @@
 
 #include "net/net_private.h"
 
-enum { BACKLOG = 1024, ACCEPTS_PER_TURN = 64, TLS_FIRST_BYTE = 0x16 };
-#define ACCEPT_PAUSE_NS UINT64_C(100000000)
+enum { BACKLOG = 1024, TLS_FIRST_BYTE = 0x16 };
 
 struct net_stream_server {
     struct net_loop *loop;
-    struct net_watch watch;
-    struct net_timer resume;
+    struct neti_acceptor acceptor;
     struct net_stream_server_config config;
     struct neti_tls *tls; /* NULL: plain */
     gnutls_certificate_credentials_t credentials;
@@ -43,13 +41,7 @@ struct net_stream_tls {
 
 /* Listening. */
 
-union address {
-    struct sockaddr any;
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-};
-
-static int make_address(const char *host, uint16_t port, union address *out, socklen_t *len,
+static int make_address(const char *host, uint16_t port, union neti_address *out, socklen_t *len,
                         struct base_err *err)
 {
     memset(out, 0, sizeof *out);
@@ -71,7 +63,7 @@ static int make_address(const char *host, uint16_t port, union address *out, soc
 static int listen_on(const struct net_stream_server_config *config, int *out, uint16_t *port,
                      struct base_err *err)
 {
-    union address address;
+    union neti_address address;
     socklen_t len;
     int on = 1, rc = make_address(config->host, config->port, &address, &len, err);
     *out = -1;
@@ -135,14 +127,8 @@ static int open_tls(struct net_stream_server *server, struct base_err *err)
     return BASE_OK;
 }
 
-static void on_acceptable(struct net_watch *watch, int events);
-
-static void on_resume(struct net_timer *timer)
-{
-    struct net_stream_server *server = BASE_CONTAINER(timer, struct net_stream_server, resume);
-    if (net_loop_watch(server->loop, &server->watch, NET_READABLE, NULL) != BASE_OK)
-        net_loop_arm(server->loop, timer, ACCEPT_PAUSE_NS);
-}
+static void stream_accepted(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
+                            socklen_t len);
 
 int net_stream_server_open(struct net_loop *loop, const struct net_stream_server_config *config,
                            struct net_stream_server **out, struct base_err *err)
@@ -153,14 +139,13 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
         return base_err_no_memory(err, "listener");
     server->loop = loop;
     server->config = *config;
-    server->watch.ready = on_acceptable;
-    server->watch.fd = -1;
-    server->resume.fired = on_resume;
+    server->acceptor.accepted = stream_accepted;
+    int fd = -1;
     int rc = config->tls.certificate ? open_tls(server, err) : BASE_OK;
     if (rc == BASE_OK)
-        rc = listen_on(config, &server->watch.fd, &server->port, err);
+        rc = listen_on(config, &fd, &server->port, err);
     if (rc == BASE_OK)
-        rc = net_loop_watch(loop, &server->watch, NET_READABLE, err);
+        rc = neti_acceptor_start(&server->acceptor, loop, fd, err);
     if (rc != BASE_OK) {
         net_stream_server_close(server);
         return rc;
@@ -171,12 +156,7 @@ int net_stream_server_open(struct net_loop *loop, const struct net_stream_server
 
 void net_stream_server_stop(struct net_stream_server *server)
 {
-    net_loop_disarm(server->loop, &server->resume);
-    if (server->watch.fd < 0)
-        return;
-    net_loop_unwatch(server->loop, &server->watch);
-    close(server->watch.fd);
-    server->watch.fd = -1;
+    neti_acceptor_stop(&server->acceptor);
 }
 
 void net_stream_server_close(struct net_stream_server *server)
@@ -194,7 +174,7 @@ void net_stream_server_close(struct net_stream_server *server)
 
 uint16_t net_stream_server_port(const struct net_stream_server *server)
 {
-    return server->watch.fd >= 0 ? server->port : 0;
+    return server->acceptor.loop ? server->port : 0;
 }
 
 /* TLS. */
@@ -315,8 +295,11 @@ static void on_ready(struct net_watch *watch, int events)
         stream->ready(stream, events);
 }
 
-static void stream_accepted(struct net_stream_server *server, int fd, const union address *from)
+static void stream_accepted(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
+                            socklen_t len)
 {
+    struct net_stream_server *server = BASE_CONTAINER(acceptor, struct net_stream_server, acceptor);
+    (void)len;
     struct net_stream_peer peer = {.port = 0};
     int on = 1;
     if (from->any.sa_family == AF_INET) {
@@ -347,27 +330,6 @@ static void stream_accepted(struct net_stream_server *server, int fd, const unio
             shutdown(fd, SHUT_RDWR);
         stream->handshaking = false;
         stream->ready(stream, NET_READABLE); /* reads the end */
-    }
-}
-
-static void on_acceptable(struct net_watch *watch, int events)
-{
-    struct net_stream_server *server = BASE_CONTAINER(watch, struct net_stream_server, watch);
-    (void)events;
-    for (int i = 0; i < ACCEPTS_PER_TURN && watch->fd >= 0; i++) {
-        union address from;
-        socklen_t len = sizeof from;
-        int fd = accept4(watch->fd, &from.any, &len, SOCK_CLOEXEC | SOCK_NONBLOCK);
-        if (fd >= 0) {
-            stream_accepted(server, fd, &from);
-            continue;
-        }
-        if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-            net_loop_unwatch(server->loop, watch);
-            net_loop_arm(server->loop, &server->resume, ACCEPT_PAUSE_NS);
-        }
-        if (errno != ECONNABORTED && errno != EINTR)
-            return;
     }
 }
 

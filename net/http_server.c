@@ -26,6 +26,8 @@ enum { STREAM_BLOCK_SIZE = 16384, CLOSING_MAX = 256 /* shut down, not closed yet
 struct net_http_server {
     struct net_loop *loop;
     struct MHD_Daemon *daemon;
+    /* libmicrohttpd's own accept loop does not resume after EMFILE until a connection closes. */
+    struct neti_acceptor acceptor;
     struct net_watch watch;
     struct net_timer timer;
     struct net_hook hook; /* connections were resumed: run before the loop sleeps */
@@ -353,11 +355,7 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
 static int listen_on(const char *host, uint16_t port, int *out, uint16_t *out_port,
                      struct base_err *err)
 {
-    union {
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } address;
+    union neti_address address;
     socklen_t len;
     memset(&address, 0, sizeof address);
     if (inet_pton(AF_INET, host, &address.v4.sin_addr) == 1) {
@@ -392,6 +390,21 @@ static int listen_on(const char *host, uint16_t port, int *out, uint16_t *out_po
     return BASE_OK;
 }
 
+static void add_connection(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
+                           socklen_t len)
+{
+    struct net_http_server *server = BASE_CONTAINER(acceptor, struct net_http_server, acceptor);
+    (void)MHD_add_connection(server->daemon, fd, &from->any, len); /* closes fd on failure */
+    net_loop_at_end(server->loop, &server->hook);
+}
+
+static bool is_full(struct neti_acceptor *acceptor)
+{
+    struct net_http_server *server = BASE_CONTAINER(acceptor, struct net_http_server, acceptor);
+    return MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_CURRENT_CONNECTIONS)
+               ->num_connections >= server->config.connections_max + CLOSING_MAX;
+}
+
 int net_http_server_open(struct net_loop *loop, const struct net_http_server_config *config,
                          struct net_http_server **out, struct base_err *err)
 {
@@ -408,6 +421,7 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
     server->watch.ready = on_ready;
     server->timer.fired = on_timer;
     server->hook.run = on_hook;
+    server->acceptor = (struct neti_acceptor){.accepted = add_connection, .is_full = is_full};
     if (config->tls.certificate) {
         rc = neti_tls_open(&config->tls, &server->tls, err);
         if (rc != BASE_OK)
@@ -426,12 +440,12 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
     };
     const struct MHD_OptionItem no_options[] = {{MHD_OPTION_END, 0, NULL}};
     server->daemon = MHD_start_daemon(
-        MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | (server->tls ? MHD_USE_TLS : 0), 0, NULL, NULL,
-        on_access, server, MHD_OPTION_ARRAY, server->tls ? tls_options : no_options,
-        MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
-        config->connections_max + CLOSING_MAX, MHD_OPTION_CONNECTION_TIMEOUT,
-        config->idle_timeout_s, MHD_OPTION_NOTIFY_CONNECTION, on_connection, server,
-        MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_END);
+        MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET | MHD_ALLOW_SUSPEND_RESUME |
+            (server->tls ? MHD_USE_TLS : 0),
+        0, NULL, NULL, on_access, server, MHD_OPTION_ARRAY, server->tls ? tls_options : no_options,
+        MHD_OPTION_CONNECTION_LIMIT, config->connections_max + CLOSING_MAX,
+        MHD_OPTION_CONNECTION_TIMEOUT, config->idle_timeout_s, MHD_OPTION_NOTIFY_CONNECTION,
+        on_connection, server, MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_END);
     if (!server->daemon) {
         rc = base_err_set(err, BASE_E_IO, "HTTP server on %s:%u: libmicrohttpd refused to start",
                           config->host, config->port);
@@ -439,9 +453,12 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
         goto out;
     }
     server->watch.fd = MHD_get_daemon_info(server->daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
-    rc = net_loop_watch(loop, &server->watch, NET_READABLE, err);
+    rc = neti_acceptor_start(&server->acceptor, loop, fd, err);
+    if (rc == BASE_OK)
+        rc = net_loop_watch(loop, &server->watch, NET_READABLE, err);
 out:
     if (rc != BASE_OK) {
+        neti_acceptor_stop(&server->acceptor);
         if (server->daemon)
             MHD_stop_daemon(server->daemon);
         neti_tls_close(server->tls);
@@ -455,15 +472,9 @@ out:
 /* Who has connected already is let in. */
 static void stop_listening(struct net_http_server *server)
 {
-    const int fd = MHD_quiesce_daemon(server->daemon);
-    struct sockaddr_storage from;
-    socklen_t len = sizeof from;
-    struct sockaddr *address = (struct sockaddr *)(void *)&from;
-    for (int one; fd >= 0 && (one = accept(fd, address, &len)) >= 0; len = sizeof from)
-        if (MHD_add_connection(server->daemon, one, address, len) != MHD_YES)
-            break;
-    if (fd >= 0)
-        close(fd);
+    while (neti_acceptor_accept(&server->acceptor))
+        continue;
+    neti_acceptor_stop(&server->acceptor);
     net_loop_at_end(server->loop, &server->hook);
 }
 
@@ -479,6 +490,7 @@ void net_http_server_close(struct net_http_server *server)
 {
     if (!server)
         return;
+    neti_acceptor_stop(&server->acceptor);
     net_loop_unwatch(server->loop, &server->watch);
     net_loop_disarm(server->loop, &server->timer);
     MHD_stop_daemon(server->daemon);

@@ -8,7 +8,7 @@
  * 4. A turn is: events, timers, tasks, hooks. A hook armed by a hook runs in the same turn,
  *    HOOK_ROUNDS_MAX times at most; what is left runs in a next turn that does not sleep, so that
  *    descriptors are looked at in between. */
-#include "net/net.h"
+#include "net/net_private.h"
 
 #include <errno.h>
 #include <math.h>
@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 enum { EVENTS_PER_TURN = 64, HOOK_ROUNDS_MAX = 4 };
+#define ACCEPT_ERROR_SHOWN_NS UINT64_C(10000000000)
 
 struct net_loop {
     int epoll_fd;
@@ -33,6 +34,8 @@ struct net_loop {
     int event_count, event_at;
     bool coarse; /* no epoll_pwait2: waits are whole milliseconds */
     uint64_t now_ns;
+    int accept_errno;
+    uint64_t accept_failed_ns;
 };
 
 static uint64_t mono_now(void)
@@ -108,6 +111,17 @@ void net_loop_post(struct net_loop *loop, struct net_task *task)
 struct base_mono_ns net_loop_now(const struct net_loop *loop)
 {
     return (struct base_mono_ns){loop->now_ns};
+}
+
+void neti_loop_record_accept_error(struct net_loop *loop, int errnum)
+{
+    loop->accept_errno = errnum;
+    loop->accept_failed_ns = loop->now_ns;
+}
+
+int net_loop_get_accept_error(const struct net_loop *loop)
+{
+    return loop->now_ns - loop->accept_failed_ns < ACCEPT_ERROR_SHOWN_NS ? loop->accept_errno : 0;
 }
 
 int net_loop_watch(struct net_loop *loop, struct net_watch *watch, int events, struct base_err *err)

@@ -51,6 +51,9 @@ BASE_MUST int net_loop_run(struct net_loop *loop, struct base_err *err); /* unti
 void net_loop_stop(struct net_loop *loop);
 void net_loop_post(struct net_loop *loop, struct net_task *task); /* any thread */
 struct base_mono_ns net_loop_now(const struct net_loop *loop);    /* as of this turn */
+/* Returns the errno with which a listener of this loop ran out of descriptors or memory during the
+ * last 10 s, or 0. On the loop's thread. */
+int net_loop_get_accept_error(const struct net_loop *loop);
 /* or change */
 BASE_MUST int net_loop_watch(struct net_loop *loop, struct net_watch *watch, int events,
                              struct base_err *err);

@@ -4,6 +4,8 @@
 
 #include <gnutls/abstract.h>
 #include <gnutls/gnutls.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "net/net.h"
@@ -12,6 +14,34 @@ struct net_loop;
 
 struct neti_tls;      /* a listener's */
 struct neti_tls_link; /* a connection's */
+
+/* acceptor.c. */
+
+union neti_address {
+    struct sockaddr any;
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+};
+/* Zero it and set the callbacks before neti_acceptor_start. Used on the loop's thread. */
+struct neti_acceptor {
+    /* Takes over `fd`, a non-blocking socket. May call neti_acceptor_stop. */
+    void (*accepted)(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
+                     socklen_t len);
+    /* Returns true while new connections should wait in the backlog. May be NULL. */
+    bool (*is_full)(struct neti_acceptor *acceptor);
+    struct net_loop *loop; /* NULL unless it is listening */
+    struct net_watch watch;
+    struct net_timer resume;
+};
+/* Takes over the non-blocking listening socket `fd`, also on failure. */
+BASE_MUST int neti_acceptor_start(struct neti_acceptor *acceptor, struct net_loop *loop, int fd,
+                                  struct base_err *err);
+/* Accepts one waiting connection now. Returns false if no further one can be accepted at once. */
+bool neti_acceptor_accept(struct neti_acceptor *acceptor);
+/* Closes the socket. Does nothing if the acceptor is not listening. */
+void neti_acceptor_stop(struct neti_acceptor *acceptor);
+/* Records the errno that net_loop_get_accept_error returns (loop.c). */
+void neti_loop_record_accept_error(struct net_loop *loop, int errnum);
 
 /* http_connections.c. */
 

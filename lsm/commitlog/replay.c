@@ -254,8 +254,9 @@ static int seal_end(struct replay *r, struct base_err *err)
     lsmi_record_seal(record, 0, LSM_RECORD_END, 0, r->end, segment->seed, offset);
     struct base_file *file;
     int rc = base_fs_open(r->log->fs, path, BASE_OPEN_READ | BASE_OPEN_WRITE, &file, err);
+    /* The END record's space is not given up, because the disk may be full. */
     if (rc == BASE_OK)
-        rc = base_file_truncate(file, offset, err);
+        rc = base_file_truncate(file, offset + sizeof record, err);
     /* What is kept must be durable before a record says so. */
     if (rc == BASE_OK)
         rc = base_file_sync(file, err);

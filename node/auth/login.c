@@ -18,6 +18,12 @@
 #include "node/auth/auth_private.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+/* How long a read waits before a lower level is tried. Silent replicas count as alive until the
+ * failure detector convicts them, and drivers give a whole login about 5 s. */
+#define FALLBACK_NS UINT64_C(1000000000)
 
 /* Of a cluster. */
 
@@ -150,20 +156,39 @@ void nodei_role_take(const char *name, const struct base_slice *values, struct n
 
 static enum cql_answer lookup_read(struct nodei_lookup *lookup, int consistency);
 
-/* A quorum is asked. What then:
- * - it has no row of the default superuser: all replicas are, for a row that only some have got (a
- *   change of the password that failed) must not bring the default password back. Who is dead does
- *   not hold that up;
- * - there is no quorum: one replica is, as Cassandra does always. That it has no row of the default
- *   superuser says nothing. */
+/* Returns the level at which a read sees every write at QUORUM although it is no quorum itself:
+ * exactly half of the replicas, as in one of two equal data centres. Returns 0 if there is none. */
+static int find_half_level(struct node *node)
+{
+    static const int levels[] = {[2] = BASE_CL_ONE, [4] = BASE_CL_TWO, [6] = BASE_CL_THREE};
+    struct repl *repl = node->cluster->repl;
+    const struct base_keyspace *keyspace =
+        base_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
+    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    return placement && placement->rf_total < BASE_COUNT(levels) &&
+                   !ring_moves_of(repl_ring(repl), keyspace->name)
+               ? levels[placement->rf_total]
+               : 0;
+}
+
+/* Returns the level of the next read, or 0 if the lookup is complete. It begins at QUORUM.
+ * - If a quorum has no row of the default superuser, ALL follows: a failed change of the password
+ *   that reached only some replicas must not bring the default password back. Replicas that do not
+ *   respond are ignored.
+ * - If a level is unavailable or times out, a lower one follows: half of the replicas if that is
+ *   conclusive, and otherwise ONE. */
 static int next_level(const struct nodei_lookup *lookup, int rc, bool found)
 {
-    bool is_default = strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0;
-    if (lookup->asked != BASE_CL_QUORUM)
+    if (rc == BASE_OK)
+        return lookup->asked == BASE_CL_QUORUM && !found &&
+                       strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0
+                   ? BASE_CL_ALL
+                   : 0;
+    if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT) || lookup->asked == BASE_CL_ALL ||
+        lookup->asked == BASE_CL_ONE)
         return 0;
-    return rc == BASE_E_UNAVAILABLE                ? BASE_CL_ONE
-           : rc == BASE_OK && !found && is_default ? BASE_CL_ALL
-                                                   : 0;
+    const int half = lookup->asked == BASE_CL_QUORUM ? find_half_level(lookup->node) : 0;
+    return half ? half : BASE_CL_ONE;
 }
 
 static enum cql_answer lookup_take(struct nodei_lookup *lookup)
@@ -174,6 +199,7 @@ static enum cql_answer lookup_take(struct nodei_lookup *lookup)
     int again = next_level(lookup, rc, found);
     lookup->err = lookup->query.err;
     if (rc == BASE_OK && !found && lookup->asked == BASE_CL_ONE &&
+        find_half_level(lookup->node) != BASE_CL_ONE &&
         strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,
                           "too few replicas of system_auth live to know the role");
@@ -197,6 +223,7 @@ static enum cql_answer lookup_read(struct nodei_lookup *lookup, int consistency)
 {
     const struct cql_value values[] = {nodei_value_text(lookup->name)};
     lookup->asked = consistency;
+    lookup->query.read_timeout_ns = consistency == BASE_CL_ONE ? 0 : FALLBACK_NS;
     if (nodei_query_start(
             &lookup->query, lookup->node,
             "SELECT can_login, is_superuser, salted_hash FROM system_auth.roles WHERE role = ?",

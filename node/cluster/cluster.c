@@ -10,6 +10,7 @@
  *     rest. */
 #include <stdio.h>
 
+#include "base/health/degraded.h"
 #include "base/log.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
@@ -272,7 +273,12 @@ static void on_view_built(void *ctx, struct base_uuid view_id, bool built)
 static void report_degraded(void *ctx, struct base_degraded *report)
 {
     struct nodei_cluster *cluster = ctx;
+    const int accept_errno = net_loop_get_accept_error(cluster->loop);
     lsm_report_degraded(cluster->node->store, report);
+    nodei_work_report_degraded(&cluster->work, report);
+    if (accept_errno)
+        base_degraded_add(report, BASE_DEGRADED_CONNECTIONS_REFUSED,
+                          "a listener cannot accept connections: %s", strerror(accept_errno));
 }
 
 static int64_t take_timestamp(void *ctx)
@@ -645,6 +651,7 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
     int rc = net_token_open(node->dir, node->random, cluster->token, err);
+    node_executor_start_threads(node->executor);
     NODEI_EACH_SERVICE(cluster, service, check)
     if (rc == BASE_OK)
         rc = service->check(cluster, err);

@@ -55,6 +55,7 @@ struct nodei_worker {
     struct repl_store_op *store_head, **store_end; /* all but METADATA */
     struct repl_meta_op *meta_head, **meta_end;    /* METADATA */
     uint64_t active, completed;
+    uint64_t progress_ns; /* monotonic: when it last became active or completed an operation */
     /* The thread's own: */
     struct nodei_writer writer;
     struct base_source *spare; /* a parked source */
@@ -93,6 +94,8 @@ BASE_MUST int nodei_work_open(struct nodei_work *work, struct node *node, struct
 /* any thread */
 void nodei_work_get_stats(struct nodei_work *work, enum nodei_work_lane lane,
                           struct nodei_stage_stats *out);
+/* Adds `disk_stalled` if a stage of short operations makes no progress. On the loop's thread. */
+void nodei_work_report_degraded(struct nodei_work *work, struct base_degraded *report);
 /* Nothing is pending. */
 void nodei_work_close(struct nodei_work *work);
 

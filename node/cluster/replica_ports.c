@@ -18,6 +18,7 @@
  *  5. A thread starts with its first operation, blocks all signals, and sleeps without a
  *     timeout. */
 
+#include "base/health/degraded.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/blocks_port.h"
@@ -30,6 +31,7 @@
 enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, TURN_BYTES = 16 << 10 };
 #define SLOW_NS UINT64_C(2000000)
 #define CALM_NS UINT64_C(10000000000)
+#define STALLED_NS UINT64_C(5000000000)
 #define LONG_NS UINT64_C(300000)
 
 /* `stage`: in Cassandra's words, for tpstats. */
@@ -378,6 +380,7 @@ static void hand_over(struct nodei_worker *worker, struct repl_store_op *store,
         worker->completed++;
         worker->active--;
     }
+    worker->progress_ns = base_clock_mono(work->node->clock).ns;
     if (work->done_posted)
         return;
     work->done_posted = true;
@@ -430,6 +433,8 @@ static void *worker_main(void *ctx)
 static bool worker_start(struct nodei_worker *worker, bool *asleep)
 {
     *asleep = worker->sleeping;
+    if (worker->sleeping || !worker->started)
+        worker->progress_ns = net_loop_now(worker->work->loop).ns;
     worker->sleeping = false;
     if (worker->started)
         return true;
@@ -661,6 +666,22 @@ void nodei_work_get_stats(struct nodei_work *work, enum nodei_work_lane lane,
     out->completed = worker->completed;
     if (lane == NODEI_WORK_WRITES)
         out->completed += atomic_load_explicit(&work->written_here, memory_order_relaxed);
+    pthread_mutex_unlock(&work->mutex);
+}
+
+void nodei_work_report_degraded(struct nodei_work *work, struct base_degraded *report)
+{
+    static const enum nodei_work_lane watched[] = {NODEI_WORK_WRITES, NODEI_WORK_READS,
+                                                   NODEI_WORK_METADATA};
+    const uint64_t now_ns = net_loop_now(work->loop).ns;
+    pthread_mutex_lock(&work->mutex);
+    for (size_t i = 0; i < BASE_COUNT(watched); i++) {
+        const struct nodei_worker *worker = &work->workers[watched[i]];
+        if (worker->active && now_ns > worker->progress_ns + STALLED_NS)
+            base_degraded_add(
+                report, BASE_DEGRADED_DISK_STALLED, "%s has been waiting for the disk for %.0f s",
+                lanes[watched[i]].stage, (double)(now_ns - worker->progress_ns) / 1e9);
+    }
     pthread_mutex_unlock(&work->mutex);
 }
 

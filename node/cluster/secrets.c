@@ -45,8 +45,10 @@ static void look(struct net_timer *timer)
     net_loop_arm(cluster->loop, timer, LOOK_NS);
     if (net_stamp_equal(&stamp, &s->stamp))
         return;
-    s->stamp = stamp;
-    if (net_secrets_read(path_of(cluster), &fresh, &err) != BASE_OK) {
+    const int rc = net_secrets_read(path_of(cluster), &fresh, &err);
+    if (rc != BASE_E_IO && rc != BASE_E_NOMEM) /* these may pass, so the next check retries */
+        s->stamp = stamp;
+    if (rc != BASE_OK) {
         base_logf(cluster->node->log, BASE_LOG_WARN, "the cluster secret stays as it was: %s",
                   err.text);
         return;

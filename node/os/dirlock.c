@@ -164,7 +164,9 @@ int nodei_dirlock_acquire(const char *dir, bool far, int *fd_out, struct base_er
         } else {
             if (far)
                 rc = look_for_life(fd, dir, err);
-            if (rc == BASE_OK && write_owner(fd, 0) != 0)
+            /* On a full local disk the node starts without the text, which only explains. */
+            if (rc == BASE_OK && write_owner(fd, 0) != 0 &&
+                (far || base_err_from_errno(errno) != BASE_E_NOSPACE))
                 rc = base_err_errno(err, "write", path);
         }
         if (rc != BASE_OK) {

@@ -2,8 +2,8 @@
  * flush never behind a compaction.
  *
  * Relies on: pthreads. Invariants:
- *  1. A lane's thread is started by its first job and never before: a host that only reads has no
- *     thread of ours.
+ *  1. A lane's thread is started by its first job or by node_executor_start_threads: a host that
+ *     only reads has no thread of ours.
  *  2. Threads block every signal: a signal to the host's process runs the host's handler on a
  *     thread of the host's.
  *  3. A thread sleeps without a timeout unless a delayed job is pending; then until the earliest is
@@ -180,7 +180,8 @@ static void *lane_main(void *arg)
     return NULL;
 }
 
-/* Under the lane's mutex. On failure the jobs stay queued; the next post or wait tries again. */
+/* Under the lane's mutex. On failure the jobs stay queued; the next post to any lane, or the next
+ * wait, tries again. */
 static void lane_start(struct lane *lane)
 {
     static const char *const names[BASE_LANE_COUNT] = {"ringlet-sync", "ringlet-flush",
@@ -190,6 +191,23 @@ static void lane_start(struct lane *lane)
     lane->started = nodei_thread_start(&lane->thread, names[lane - lane->executor->lanes],
                                        STACK_SIZE, lane_main, lane) == 0;
     lane->stats.running = lane->started;
+}
+
+/* Starts the threads that are missing: of all lanes, or only of those that have jobs. */
+static void start_threads(struct executor *executor, bool all)
+{
+    for (int i = 0; i < BASE_LANE_COUNT; i++) {
+        struct lane *lane = &executor->lanes[i];
+        pthread_mutex_lock(&lane->mutex);
+        if (all || lane->stats.pending)
+            lane_start(lane);
+        pthread_mutex_unlock(&lane->mutex);
+    }
+}
+
+void node_executor_start_threads(struct base_executor *e)
+{
+    start_threads(executor_of(e), true);
 }
 
 /* The port. */
@@ -202,9 +220,9 @@ static void executor_post(struct base_executor *e, struct base_job *job)
     pthread_mutex_lock(&lane->mutex);
     push(lane, job);
     lane->stats.pending++;
-    lane_start(lane);
     pthread_cond_signal(&lane->work);
     pthread_mutex_unlock(&lane->mutex);
+    start_threads(executor_of(e), false);
 }
 
 static bool executor_stopping(struct base_executor *e)
@@ -217,13 +235,7 @@ static bool executor_stopping(struct base_executor *e)
 static void executor_wait(struct base_executor *e, uint64_t timeout_ns)
 {
     struct executor *executor = executor_of(e);
-    for (int i = 0; i < BASE_LANE_COUNT; i++) {
-        struct lane *lane = &executor->lanes[i];
-        pthread_mutex_lock(&lane->mutex);
-        if (lane->stats.pending)
-            lane_start(lane);
-        pthread_mutex_unlock(&lane->mutex);
-    }
+    start_threads(executor, false);
     struct timespec until = timespec_at(add_saturating(mono_ns(), timeout_ns));
     pthread_mutex_lock(&executor->done_mutex);
     uint64_t count = executor->done_count;

@@ -44,6 +44,8 @@ BASE_MUST int node_executor_open(struct base_executor **out, struct base_err *er
  * job that was not done is cancelled on the caller's thread, in the order of posting. Frees.
  * Whoever posts must have stopped before (a store is closed first). Not from inside a step. */
 void node_executor_close(struct base_executor *executor);
+/* Starts all threads now, so that no job can be stranded by a later limit on threads or memory. */
+void node_executor_start_threads(struct base_executor *executor);
 
 struct node_lane_stats {
     uint64_t pending;   /* posted and not done, the running one included */

@@ -72,6 +72,7 @@ enum cql_answer nodei_query_start(struct nodei_query *query, struct node *node, 
     nodei_client_init_on_loop(&query->client, node);
     query->client.ports.limits = &no_limits;
     query->client.internal = true;
+    query->client.read_timeout_ns = query->read_timeout_ns;
     base_arena_init(&query->arena);
     query->schema = node_schema(node);
     base_arena_init(&query->exec_arena);

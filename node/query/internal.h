@@ -11,7 +11,8 @@ struct nodei_query {
     void (*done)(struct nodei_query *query); /* after PENDING, once */
     void *ctx;
     /* After the end: */
-    int rc; /* NOTFOUND: its table is not there (yet) */
+    uint64_t read_timeout_ns; /* set by the caller; 0: read_request_timeout */
+    int rc;                   /* NOTFOUND: its table is not there (yet) */
     struct base_err err;
     struct cql_outcome outcome;
     /* Its own: */

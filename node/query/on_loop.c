@@ -99,6 +99,8 @@ static void write_done(struct repl_write *repl)
 {
     struct loop_write *w = BASE_CONTAINER(repl, struct loop_write, repl);
     w->answered = true;
+    if (repl->outcome.rc != BASE_E_STALE) /* the statement is bound again: a new table may fit */
+        nodei_write_check_dropped(w->client->node, repl);
     if (repl->outcome.rc == BASE_E_CONDITION &&
         base_buf_put_slice(&w->write->current, repl->current) != BASE_OK)
         repl->outcome.rc =

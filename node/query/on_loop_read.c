@@ -211,6 +211,7 @@ static enum cql_answer read_open(struct nodei_client *client, struct cql_read *r
                                  .table = read->table,
                                  .consistency =
                                      nodei_read_level(read->table, read->cmd, read->consistency),
+                                 .timeout_ns = client->read_timeout_ns,
                                  .done = page_done};
     base_rows_open(&r->rows, read->cmd, read->table, NULL);
     r->rows_open = r->wants_page = true;

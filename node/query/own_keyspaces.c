@@ -5,9 +5,10 @@
  * Invariants:
  *  1. One statement at a time; each is IF NOT EXISTS, so that it can be said again at any time, by
  *     any node.
- *  2. system_auth has a replica on each member, up to three (in each data centre, where users'
- *     keyspaces go by data centre), until somebody sets it (base_keyspace.grows). All nodes see to
- *     that; the first members do it at once, the others when it has not been done.
+ *  2. system_auth has a replica on each member, up to three (in each data centre, if there
+ *     are several or users' keyspaces go by data centre), until somebody sets it
+ *     (base_keyspace.grows). All nodes see to that; the first members do it at once, the others
+ *     when it has not been done.
  *  3. Nobody waits for it. What fails (no majority) is tried again, later and later, for as long as
  *     the node runs. */
 #include "base/log.h"
@@ -170,6 +171,8 @@ static bool put_auth_change(const struct repl *repl, char *text, size_t size)
     bool by_dc = is_by_dc(auth), was_by_dc = by_dc, differs = false;
     for (size_t i = 0; i < schema->keyspace_count; i++)
         by_dc |= is_by_dc(&schema->keyspaces[i]);
+    for (size_t i = 1; i < ring->member_count; i++) /* logins must not depend on a remote site */
+        by_dc |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc);
     int len = snprintf(text, size, "ALTER KEYSPACE system_auth WITH replication = {'class': '%s'",
                        by_dc ? "NetworkTopologyStrategy" : "SimpleStrategy");
     size_t dcs = 0;

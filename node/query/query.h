@@ -31,6 +31,7 @@ struct nodei_client {
     char address[80];
     struct nodei_trace *trace;   /* of the statement under way, or NULL */
     struct nodei_reader *reader; /* node/cluster/read_room.h; NULL: the node itself */
+    uint64_t read_timeout_ns;    /* on the loop; 0: read_request_timeout */
 };
 /* On the loop's thread; the node is a member of a cluster or a guest. */
 void nodei_client_init_on_loop(struct nodei_client *client, struct node *node);

@@ -164,6 +164,7 @@ void nodei_write_call_free(struct nodei_write_call *call)
 static void write_done(struct repl_write *write)
 {
     struct nodei_write_call *call = BASE_CONTAINER(write, struct nodei_write_call, write);
+    nodei_write_check_dropped(call->cluster->node, write);
     if (write->outcome.rc == BASE_E_CONDITION &&
         base_buf_put_slice(&call->current, write->current) != BASE_OK)
         write->outcome.rc =
@@ -281,6 +282,7 @@ static void async_done(struct repl_write *write)
 {
     struct async *async = BASE_CONTAINER(write, struct async, write);
     struct node_async_write *owner = async->owner;
+    nodei_write_check_dropped(async->cluster->node, write);
     owner->rc = outcome_error(&write->outcome, &owner->err);
     owner->done(owner);
 }

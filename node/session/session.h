@@ -123,6 +123,8 @@ BASE_MUST int nodei_merge_partition(const struct base_mutation *all, size_t coun
                                     struct base_buf *out, struct base_arena *scratch);
 /* On the loop's thread; as repl_write_start. A write of transactional tables is a transaction. */
 void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write);
+/* Call from the write's `done`. Replaces a failure by INVALID if one of its tables was dropped. */
+void nodei_write_check_dropped(struct node *node, struct repl_write *write);
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *transaction);
 /* nodei_backend_cluster's */
 BASE_MUST int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *what,

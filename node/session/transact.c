@@ -11,6 +11,7 @@
 #include "base/row/mutation.h"
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
+#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
@@ -19,17 +20,53 @@
 #include <semaphore.h>
 #include <unistd.h>
 
+/* A write that raced with DROP TABLE can fail in many ways, depending on which node learned of the
+ * drop first. The client is given INVALID in all of them, as if it had come a moment later. */
+static void fail_as_dropped(struct repl_outcome *outcome)
+{
+    outcome->repeat_safe = false;
+    outcome->rc = base_err_set(&outcome->err, BASE_E_INVALID,
+                               "the table does not exist: it was dropped while the write was in "
+                               "progress (a batch may have been applied to its other tables)");
+}
+
+static bool is_dropped(struct node *node, struct base_uuid table_id)
+{
+    struct base_schema *schema = node_schema(node);
+    const bool dropped = !base_schema_table_by_id(schema, table_id);
+    base_schema_release(schema);
+    return dropped;
+}
+
+void nodei_write_check_dropped(struct node *node, struct repl_write *write)
+{
+    struct base_reader in = base_reader(write->what.mutations);
+    struct base_mutation m;
+    if (write->outcome.rc == BASE_OK || write->outcome.rc == BASE_E_CONDITION)
+        return;
+    bool dropped = write->outcome.rc == BASE_E_NOTFOUND;
+    for (unsigned i = 0; i < write->outcome.failures && i < REPL_FAILED_MAX; i++)
+        dropped |= write->outcome.failed[i].rc == BASE_E_NOTFOUND;
+    while (!dropped && base_reader_left(&in) && base_mutation_decode(&in, &m))
+        dropped = is_dropped(node, m.table_id);
+    if (dropped)
+        fail_as_dropped(&write->outcome);
+}
+
 static void repl_done(struct repl_transaction *repl)
 {
     struct nodei_transaction *t = BASE_CONTAINER(repl, struct nodei_transaction, repl);
     t->outcome = repl->outcome;
+    for (size_t i = 0; t->outcome.rc != BASE_OK && i < t->what->partition_count; i++)
+        if (is_dropped(repl->ctx, t->what->partitions[i].table_id))
+            fail_as_dropped(&t->outcome);
     t->done(t);
 }
 
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *t)
 {
     t->repl = (struct repl_transaction){
-        .what = t->what, .local_serial = t->local_serial, .done = repl_done};
+        .what = t->what, .local_serial = t->local_serial, .done = repl_done, .ctx = cluster->node};
     repl_transaction_start(cluster->repl, &t->repl);
 }
 

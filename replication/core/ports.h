@@ -405,7 +405,7 @@ struct repl_outcome {
     int rc; /* BASE_OK; UNAVAILABLE (nothing was sent); TIMEOUT (may have happened); UNKNOWN
                (replicas failed: may have happened in part); CONDITION (false, nothing written);
                OVERLOADED, INVALID, STALE (the schema moved: bind again), BUSY (topology is
-               changing: nothing written), CLOSED, NOMEM, CORRUPT (read) */
+               changing: nothing written), CLOSED, NOMEM, CORRUPT (read), NOTFOUND (DROP TABLE) */
     int consistency;
     unsigned required, received, alive, failures; /* replicas */
     struct repl_failed failed[REPL_FAILED_MAX];   /* min(failures, REPL_FAILED_MAX) of those */

@@ -10,7 +10,8 @@
 
 #define WATCH_NS UINT64_C(4000000000)
 #define DEAD_NS UINT64_C(30000000000)
-#define VOTERS_NS UINT64_C(60000000000) /* a look at them */
+#define BLOCKING_DEAD_NS UINT64_C(2000000000) /* for one that writes at any level wait for */
+#define VOTERS_NS UINT64_C(60000000000)       /* a look at them */
 #define VOTER_DEAD_NS UINT64_C(600000000000)
 
 static const struct base_uuid nobody;
@@ -26,6 +27,19 @@ static struct base_uuid dead_joiner(const struct repl *repl)
     return nobody;
 }
 
+/* Returns true if the member is the only future owner of a pending range. */
+static bool blocks_all_writes(const struct ring_state *ring, struct base_uuid host_id)
+{
+    const int member = ring_member_find(ring, host_id);
+    for (size_t g = 0; g < ring->moves_count; g++)
+        for (size_t i = 0; i < ring->moves[g].count; i++) {
+            const struct ring_set *to = &ring->moves[g].moves[i].to;
+            if (to->count == 1 && to->members[0] == member)
+                return true;
+        }
+    return false;
+}
+
 static void watch_joiner(struct repl *repl)
 {
     struct repli_join *j = repl->join;
@@ -35,7 +49,8 @@ static void watch_joiner(struct repl *repl)
     if (!base_uuid_equal(dead, j->watched))
         j->dead_since_ns = now;
     j->watched = dead;
-    if (base_uuid_equal(dead, nobody) || j->topology.pending || now - j->dead_since_ns < DEAD_NS)
+    if (base_uuid_equal(dead, nobody) || j->topology.pending ||
+        now - j->dead_since_ns < (blocks_all_writes(repl->ring, dead) ? BLOCKING_DEAD_NS : DEAD_NS))
         return;
     base_uuid_print(dead, text);
     base_logf(repl->ports.log, BASE_LOG_WARN,

@@ -453,10 +453,41 @@ static void told(struct repl *repl, struct repli_topology *topology,
                                   base_random_u64(repl->ports.random) % TELL_RETRY_NS);
 }
 
+/* Returns true if the range would be at risk should this node take it over and then die before it
+ * has finished joining: fewer than two other replicas in its data centre could hand it back. */
+static bool needs_complete_join(const struct repl *repl, const struct repli_copy *copy)
+{
+    const int self = repli_self(repl);
+    const struct ring_member *members = repl->ring->members;
+    const struct ring_move *move = find_move(repl->ring, copy->walk.keyspace, copy->walk.after,
+                                             copy->walk.upto, (uint16_t)self);
+    unsigned local = 0;
+    if (!move || members[self].state != RING_MEMBER_JOINING)
+        return false;
+    for (uint16_t i = 0; i < move->to.count; i++)
+        local += base_slice_equal(members[move->to.members[i]].dc, members[self].dc);
+    return local < 3;
+}
+
+/* Fills `spans` with the ranges that may be announced as READY now, and returns their number. A
+ * range that needs a complete join waits for the last entry, which also makes this node NORMAL. */
+static size_t collect_ready(const struct repl *repl, struct ring_span *spans)
+{
+    size_t count = 0;
+    bool complete = true;
+    for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
+        complete &= copy->state == READY;
+    for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
+        if (copy->state == READY && (complete || !needs_complete_join(repl, copy)))
+            spans[count++] =
+                (struct ring_span){copy->walk.keyspace, copy->walk.after, copy->walk.upto};
+    return count;
+}
+
 static void tell_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *part = repl->streaming;
-    size_t count = 0, i = 0;
+    size_t count = 0;
     (void)timer;
     for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
         count += copy->state == READY;
@@ -467,14 +498,13 @@ static void tell_fired(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm_after(repl, &part->tell, TELL_NS);
         return;
     }
-    for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
-        if (copy->state == READY)
-            spans[i++] = (struct ring_span){copy->walk.keyspace, copy->walk.after, copy->walk.upto};
-    repli_topology_propose(repl, &part->ready,
-                           &(struct ring_change){.kind = RING_CHANGE_READY,
-                                                 .host_id = repl->config.host_id,
-                                                 .spans = spans,
-                                                 .span_count = count});
+    count = collect_ready(repl, spans);
+    if (count)
+        repli_topology_propose(repl, &part->ready,
+                               &(struct ring_change){.kind = RING_CHANGE_READY,
+                                                     .host_id = repl->config.host_id,
+                                                     .spans = spans,
+                                                     .span_count = count});
     free(spans);
 }
 

@@ -503,9 +503,8 @@ static int client_code(int rc, bool maybe_written)
     case BASE_E_BUSY:
     case BASE_E_INVALID:
     case BASE_E_NOMEM:
-        return rc;
     case BASE_E_NOTFOUND:
-        return BASE_E_STALE;
+        return rc;
     default:
         return BASE_E_UNKNOWN;
     }

@@ -118,6 +118,10 @@ static void answer(struct repl *repl, struct repli_write_op *op, int rc,
     op->write = NULL;
     repli_timer_disarm(repl, &op->timer);
     repli_write_counts(unit, outcome);
+    /* A counter's leader reports one code and no list of replicas to its coordinator. */
+    for (uint16_t i = 0; rc != BASE_OK && op->leads && i < unit->slot_count; i++)
+        if (unit->slots[i].rc == BASE_E_NOTFOUND)
+            rc = base_err_set(&outcome->err, BASE_E_NOTFOUND, "write: the table was dropped");
     outcome->rc = rc;
     if (op->log != REPLI_LOG_NONE && !op->logged && rc == BASE_E_TIMEOUT)
         op->type = REPL_WRITE_BATCH_LOG;
@@ -424,7 +428,7 @@ static void send_all(struct repl *repl, struct repli_write_op *op)
     BASE_ASSERT(op->pending > 0); /* ours: nothing below frees it */
     for (struct repli_unit *unit = op->units; unit; unit = unit->next)
         unit_send(repl, unit);
-    if (op->write && op->untimed && !op->settle && !op->borrowed)
+    if (op->write && op->untimed && !op->settle)
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
 }
 

@@ -13,6 +13,7 @@
  *     a failure nothing more is begun. */
 #include "replication/write/counter_private.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #include "base/consistency.h"
@@ -41,7 +42,8 @@ struct repli_counting_part {
     struct base_uuid leader;
     uint64_t deadline_ns;
     struct repli_addition *own; /* we are the leader */
-    bool busy, avoids;          /* avoids: `leader` was not reached */
+    struct repli_failed_leaders failed;
+    bool busy;
 };
 
 /* A client's request. */
@@ -92,34 +94,59 @@ static int refuse(struct repl_outcome *outcome, int rc, const char *text)
     return base_err_set(&outcome->err, rc, "%s", text);
 }
 
+/* Returns the host's position among the failed leaders, or -1. */
+static int find_failed(const struct repli_failed_leaders *failed, struct base_uuid host_id)
+{
+    for (size_t i = 0; failed && i < failed->count; i++)
+        if (base_uuid_equal(failed->host_ids[i], host_id))
+            return (int)i;
+    return -1;
+}
+
+/* Makes the host the newest of the failed leaders. Returns true if that made the set larger. */
+static bool add_failed(struct repli_failed_leaders *failed, struct base_uuid host_id)
+{
+    const int known = find_failed(failed, host_id);
+    const bool grows = known < 0 && failed->count < BASE_COUNT(failed->host_ids);
+    failed->count += grows;
+    for (size_t i = known < 0 ? 0 : (size_t)known; !grows && i + 1 < failed->count; i++)
+        failed->host_ids[i] = failed->host_ids[i + 1];
+    failed->host_ids[failed->count - 1] = host_id;
+    return grows;
+}
+
 /* The first of those that may lead. */
 static int choose(struct repl *repl, const struct ring_placement *placement,
                   const struct ring_range *range, const struct repli_need *need,
-                  const struct base_uuid *avoided_host)
+                  const struct repli_failed_leaders *failed)
 {
     uint16_t candidates[CANDIDATES_MAX];
     size_t count = 0;
-    int avoided = -1;
+    int avoided = -1, avoided_position = INT_MAX;
     for (uint16_t i = 0; i < range->read.count && count < CANDIDATES_MAX; i++) {
         const uint16_t member = range->read.members[i];
         const struct base_uuid host_id = repl->ring->members[member].host_id;
-        if (repli_is_self(repl, host_id))
+        const int position = find_failed(failed, host_id);
+        const bool self = repli_is_self(repl, host_id);
+        if (self && position < 0)
             return member;
-        if (!repl_is_alive(repl, host_id) ||
-            !repli_counts(repl, need, placement, range, &range->read, member))
+        if (!self && (!repl_is_alive(repl, host_id) ||
+                      !repli_counts(repl, need, placement, range, &range->read, member)))
             continue;
-        if (avoided_host && base_uuid_equal(*avoided_host, host_id))
-            avoided = member;
-        else
+        if (position < 0) {
             candidates[count++] = member;
+        } else if (position < avoided_position) {
+            avoided = member;
+            avoided_position = position;
+        }
     }
     repli_snitch_sort(repl, candidates, count);
     return count ? candidates[0] : avoided;
 }
 
 int repli_counter_find(struct repl *repl, struct base_slice mutation, int consistency,
-                       const struct base_uuid *avoided_host, struct base_mutation *m, int *leader,
-                       struct repl_outcome *outcome)
+                       const struct repli_failed_leaders *failed, struct base_mutation *m,
+                       int *leader, struct repl_outcome *outcome)
 {
     struct base_reader in = base_reader(mutation);
     struct repli_need need;
@@ -128,9 +155,7 @@ int repli_counter_find(struct repl *repl, struct base_slice mutation, int consis
         return refuse(outcome, BASE_E_INVALID, "write: the mutations are damaged");
     const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
     if (!table)
-        return refuse(outcome, BASE_E_STALE,
-                      "a table of this write is not in the schema any more: it was dropped, or "
-                      "dropped and made anew; prepare the statement again");
+        return refuse(outcome, BASE_E_NOTFOUND, "the table was dropped");
     if (!base_table_has_counters(table))
         return refuse(outcome, BASE_E_INVALID,
                       "Counter and non-counter mutations cannot exist in the same batch");
@@ -148,7 +173,7 @@ int repli_counter_find(struct repl *repl, struct base_slice mutation, int consis
         rc = repli_check_alive(repl, &need, placement, range, true, outcome);
     if (rc != BASE_OK)
         return rc;
-    *leader = choose(repl, placement, range, &need, avoided_host);
+    *leader = choose(repl, placement, range, &need, failed);
     if (*leader >= 0)
         return BASE_OK;
     outcome->required = 1;
@@ -199,6 +224,11 @@ static void note_failure(struct counting *c, const struct repli_counted *how)
     outcome->received = how->received;
     outcome->alive = how->alive;
     outcome->failures = how->failures;
+    memset(outcome->failed, 0, sizeof outcome->failed);
+    if (how->rc == BASE_E_NOTFOUND) { /* keeps the cause visible if the outcome becomes UNKNOWN */
+        outcome->failures = 1;
+        outcome->failed[0] = (struct repl_failed){.rc = how->rc};
+    }
     (void)base_err_set(&outcome->err, how->rc, "%.*s", BASE_SLICE_ARG(how->text));
 }
 
@@ -226,15 +256,36 @@ static void tell_failure(const struct counting *c)
 
 /* Parts. */
 
+/* Decides whether an addition that certainly was not applied is tried again, and records a leader
+ * that is at fault. A leader whose store refuses is not retried once the others have been tried. */
+static bool should_retry(struct repli_counting_part *part, int rc)
+{
+    switch (rc) {
+    case BASE_E_STALE:
+        return true;
+    case BASE_E_UNAVAILABLE:
+        (void)add_failed(&part->failed, part->leader);
+        return true;
+    case BASE_E_NOSPACE:
+    case BASE_E_STOPPED:
+    case BASE_E_IO:
+    case BASE_E_CORRUPT:
+    case BASE_E_NOMEM:
+    case BASE_E_OVERLOADED:
+        return add_failed(&part->failed, part->leader);
+    default:
+        return false;
+    }
+}
+
 void repli_counting_ended(struct repl *repl, struct repli_counting_part *part,
                           const struct repli_counted *how)
 {
     struct counting *c = part->request;
     part->own = NULL;
     repli_timer_disarm(repl, &part->timer);
-    const bool again = how->rc == BASE_E_STALE || how->rc == BASE_E_UNAVAILABLE;
-    if (again && !how->maybe && !repl->closing && repli_now(repl) + AGAIN_NS < part->deadline_ns) {
-        part->avoids = how->rc == BASE_E_UNAVAILABLE;
+    if (!how->maybe && should_retry(part, how->rc) && !repl->closing &&
+        repli_now(repl) + AGAIN_NS < part->deadline_ns) {
         repli_timer_arm_after(repl, &part->timer, AGAIN_NS);
         return;
     }
@@ -334,8 +385,8 @@ static void part_begin(struct repl *repl, struct repli_counting_part *part)
     struct repl_outcome outcome = {0};
     struct base_mutation m;
     int leader;
-    int rc = repli_counter_find(repl, part->mutation, part->request->consistency,
-                                part->avoids ? &part->leader : NULL, &m, &leader, &outcome);
+    int rc = repli_counter_find(repl, part->mutation, part->request->consistency, &part->failed, &m,
+                                &leader, &outcome);
     if (rc == BASE_OK && repli_now(repl) >= part->deadline_ns)
         rc = base_err_set(&outcome.err, BASE_E_TIMEOUT, "no leader was found in time");
     if (rc != BASE_OK) {

@@ -34,12 +34,18 @@ struct repli_addition {
     struct repli_counting_part *part;
 };
 
+/* The leaders that have failed to apply an addition, oldest first. */
+struct repli_failed_leaders {
+    size_t count;
+    struct base_uuid host_ids[4];
+};
+
 /* Where a partition's additions can be carried out: the living members that are read for it and
- * count at the level, ours first, then the nearest. *leader: its index; `avoided_host` only if
- * there is no other. Checks the mutation, and whether the level can be met. INVALID, STALE,
- * UNAVAILABLE, NOMEM with the outcome filled. */
+ * count at the level, ours first, then the nearest. *leader: its index; one of `failed` (may be
+ * NULL) only if there is no other. Checks the mutation, and whether the level can be met. INVALID,
+ * NOTFOUND, UNAVAILABLE, NOMEM with the outcome filled. */
 BASE_MUST int repli_counter_find(struct repl *repl, struct base_slice mutation, int consistency,
-                                 const struct base_uuid *avoided_host, struct base_mutation *m,
+                                 const struct repli_failed_leaders *failed, struct base_mutation *m,
                                  int *leader, struct repl_outcome *outcome);
 
 /* Carry it out here. Takes the addition over (from malloc) and what it holds, also on failure; its

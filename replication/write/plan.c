@@ -309,16 +309,16 @@ static int add_replicas(struct planner *p, struct repli_unit *unit)
     return rc;
 }
 
-/* The bytes that messages and hints are made of. They outlive the caller's, but where its answer
- * waits for the only replica. */
+/* The bytes that messages and hints are made of. They outlive the caller's, because the request
+ * may time out while the store still reads them. */
 static int gather_unit(struct planner *p, struct repli_unit *unit)
 {
     struct base_shared *bytes = p->op->write->what.bytes;
     size_t head = p->op->log == REPLI_LOG_REPLICAS ? REPLI_BATCH_HEAD : 0;
     struct base_buf message;
-    if (p->op->borrowed || (bytes && !head && !unit->segments->next)) {
+    if (bytes && !head && !unit->segments->next) {
         unit->body = unit->message = unit->segments->bytes;
-        unit->bytes = p->op->borrowed ? NULL : base_shared_acquire(bytes);
+        unit->bytes = base_shared_acquire(bytes);
         return BASE_OK;
     }
     base_buf_init_shared(&message, SIZE_MAX / 2);
@@ -357,7 +357,7 @@ static enum repli_log log_of(const struct repli_write_op *op)
 static int check_batch_size(const struct planner *p)
 {
     const size_t len = p->op->write->what.mutations.len, max = p->repl->config.batch_size_max;
-    if (!p->logged || p->op->borrowed || len <= max)
+    if (!p->logged || p->op->is_local || len <= max)
         return BASE_OK;
     return base_err_set(
         &p->outcome->err, BASE_E_INVALID,
@@ -388,7 +388,7 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
     if (rc != BASE_OK)
         return rc;
     struct repli_unit *first = op->units;
-    op->borrowed = op->unit_count == 1 && first->slot_count == 1 && first->slots[0].self;
+    op->is_local = op->unit_count == 1 && first->slot_count == 1 && first->slots[0].self;
     op->log = log_of(op);
     op->unmet = op->unit_count;
     rc = check_batch_size(&p);

@@ -136,7 +136,7 @@ struct repli_write_op {
     enum repl_write_type type;
     bool settle;   /* answered when every replica has acknowledged or has a hint, not at a level */
     bool leads;    /* of a counter: our own replica has it already */
-    bool borrowed; /* the units' bodies are the caller's bytes */
+    bool is_local; /* this node is the only replica of all mutations */
     bool untimed;  /* something under way has no timer of its own */
     bool outdated; /* a replica says that owners have changed since it was planned */
     bool dropped;  /* planned anew, as another op */

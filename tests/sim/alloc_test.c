@@ -137,7 +137,7 @@ static void play(struct scene *s)
     AGAIN(s, open_all(s, &err));
     for (size_t i = 0; i < GROUPS; i++) {
         struct base_err why = {0};
-        int rc = lsm_write(s->store, base_buf_view(&s->groups[i]), 1, LSM_DURABLE_LOG,
+        int rc = lsm_write(s->store, base_buf_view(&s->groups[i]), 1 + i % 2, LSM_DURABLE_LOG,
                            UINT64_C(10) * 1000000000, &why);
         if (rc == BASE_E_NOMEM)
             s->failures++;
@@ -183,6 +183,10 @@ static void scene_begin(struct scene *s, uint64_t k)
     for (uint32_t i = 0; i < GROUPS; i++) {
         struct w_mutation m;
         base_buf_init(&s->groups[i], SIZE_MAX);
+        if (i % 2) { /* a group of two can fail halfway; the checked mutation is the second */
+            gen_simple(&s->gen, table_id, gen_pkey(&s->gen, 4), i, i, 1000 + i, &m);
+            w_mutation_encode(&m, &s->groups[i]);
+        }
         gen_simple(&s->gen, table_id, s->pkey, i, i, 1000 + i, &m);
         w_mutation_encode(&m, &s->groups[i]);
     }
