@@ -127,7 +127,7 @@ static int open_value(const struct lmdb_catalog *c, struct base_slice key, MDB_v
 static int adopt_size(struct lmdb_catalog *c)
 {
     pthread_rwlock_wrlock(&c->gate);
-    int mdb = mdb_env_set_mapsize(c->env, 0);
+    int mdb = c->env ? mdb_env_set_mapsize(c->env, 0) : MDB_PANIC;
     MDB_envinfo info;
     if (mdb == 0 && (mdb = mdb_env_info(c->env, &info)) == 0)
         c->map_size = info.me_mapsize;
@@ -140,11 +140,47 @@ static int grow_map(struct lmdb_catalog *c, size_t seen)
 {
     pthread_rwlock_wrlock(&c->gate);
     int mdb = 0;
-    if (c->map_size == seen) {
+    if (c->env && c->map_size == seen) {
         size_t size = c->map_size * 2;
         mdb = size > c->map_size_max ? MDB_MAP_FULL : mdb_env_set_mapsize(c->env, size);
         if (mdb == 0)
             c->map_size = size;
+    }
+    pthread_rwlock_unlock(&c->gate);
+    return mdb;
+}
+
+static int open_database(struct lmdb_catalog *c)
+{
+    MDB_txn *txn;
+    int mdb = mdb_txn_begin(c->env, NULL, MDB_RDONLY, &txn);
+    if (mdb)
+        return mdb;
+    mdb = mdb_dbi_open(txn, NULL, 0, &c->dbi);
+    if (mdb == 0)
+        return mdb_txn_commit(txn);
+    mdb_txn_abort(txn);
+    return mdb;
+}
+
+/* After a failed write of its meta page, LMDB answers MDB_PANIC until the environment is reopened.
+ * The file holds the old or the new transaction, as after a crash. If this fails, `env` is NULL. */
+static int reopen_env(struct lmdb_catalog *c)
+{
+    pthread_rwlock_wrlock(&c->gate);
+    if (c->env)
+        mdb_env_close(c->env);
+    c->env = NULL;
+    int mdb = mdb_env_create(&c->env);
+    if (mdb == 0)
+        mdb = mdb_env_set_mapsize(c->env, c->map_size);
+    if (mdb == 0)
+        mdb = mdb_env_open(c->env, c->dir, MDB_NOTLS, 0600);
+    if (mdb == 0)
+        mdb = open_database(c);
+    if (mdb && c->env) {
+        mdb_env_close(c->env);
+        c->env = NULL;
     }
     pthread_rwlock_unlock(&c->gate);
     return mdb;
@@ -155,11 +191,15 @@ static int begin_txn(struct lmdb_catalog *c, unsigned flags, MDB_txn **txn)
 {
     for (;;) {
         pthread_rwlock_rdlock(&c->gate);
-        int mdb = mdb_txn_begin(c->env, NULL, flags, txn);
+        int mdb = c->env ? mdb_txn_begin(c->env, NULL, flags, txn) : MDB_PANIC;
         if (mdb == 0)
             return 0;
         pthread_rwlock_unlock(&c->gate);
-        if (mdb != MDB_MAP_RESIZED || (mdb = adopt_size(c)) != 0)
+        if (mdb == MDB_PANIC)
+            mdb = reopen_env(c);
+        else if (mdb == MDB_MAP_RESIZED)
+            mdb = adopt_size(c);
+        if (mdb)
             return mdb;
     }
 }
@@ -243,9 +283,12 @@ static void reserve_space(struct lmdb_catalog *c)
 {
     mdb_filehandle_t fd;
     struct stat st;
-    if (mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0 && st.st_size != c->reserved_at &&
+    pthread_rwlock_rdlock(&c->gate);
+    if (c->env && mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0 &&
+        st.st_size != c->reserved_at &&
         fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, RESERVE_SIZE) == 0)
         c->reserved_at = st.st_size;
+    pthread_rwlock_unlock(&c->gate);
 }
 
 static int lmdb_write(struct cat_catalog *cat, const struct cat_pair *pairs, size_t n,
@@ -384,18 +427,10 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     MDB_envinfo info;
-    MDB_txn *txn;
     mdb = mdb_env_info(c->env, &info); /* LMDB takes more than asked for when the file is larger */
     c->map_size = info.me_mapsize;
     if (mdb == 0)
-        mdb = mdb_txn_begin(c->env, NULL, MDB_RDONLY, &txn);
-    if (mdb == 0) {
-        mdb = mdb_dbi_open(txn, NULL, 0, &c->dbi);
-        if (mdb == 0)
-            mdb = mdb_txn_commit(txn);
-        else
-            mdb_txn_abort(txn);
-    }
+        mdb = open_database(c);
     return mdb ? fail_env(c, "open", mdb, err) : BASE_OK;
 }
 
