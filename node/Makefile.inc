@@ -35,6 +35,8 @@ libnode_la_SOURCES = \
 	node/cluster/client_addresses.c \
 	node/cluster/cluster.c \
 	node/cluster/cluster.h \
+	node/cluster/fence_port.c \
+	node/cluster/fence_port.h \
 	node/cluster/long_work.c \
 	node/cluster/long_work.h \
 	node/cluster/owned.c \

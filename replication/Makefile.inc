@@ -8,6 +8,8 @@ libreplication_la_SOURCES = \
 	replication/core/core.h \
 	replication/core/events.c \
 	replication/core/features.c \
+	replication/core/fences.c \
+	replication/core/fences.h \
 	replication/core/internal_tables.c \
 	replication/core/latencies.c \
 	replication/core/part.h \
@@ -56,6 +58,7 @@ libreplication_la_SOURCES = \
 	replication/paxos/paxos_private.h \
 	replication/paxos/poll.c \
 	replication/paxos/proposer.c \
+	replication/paxos/recovery.c \
 	replication/paxos/rows.c \
 	replication/paxos/transaction.c \
 	replication/paxos/value.c \
@@ -74,10 +77,13 @@ libreplication_la_SOURCES = \
 	replication/read/read.h \
 	replication/read/read_private.h \
 	replication/read/read_repair.c \
+	replication/read/refetch.c \
+	replication/read/refetch.h \
 	replication/read/replica.c \
 	replication/read/speculation.c \
 	replication/read/walk.c \
 	replication/read/walk.h \
+	replication/repair/heal.c \
 	replication/repair/jobs.c \
 	replication/repair/marking.c \
 	replication/repair/marks.c \

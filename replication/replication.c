@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "replication/core/core.h"
+#include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata.h"
 #include "replication/paxos/paxos.h"
@@ -91,6 +92,8 @@ static const struct verb {
     [REPL_VERB_HINTED] = {&repli_writes_part, true},
     [REPL_VERB_READ] = {&repli_reads_part, true},
     [REPL_VERB_COPY] = {&repli_reads_part, true},
+    [REPL_VERB_SALVAGE] = {&repli_reads_part, true},
+    [REPL_VERB_FENCES] = {&repli_reads_part, true},
     [REPL_VERB_REPAIR_MARK] = {&repli_repairs_part, true},
     [REPL_VERB_BLOCKS] = {&repli_streaming_part, true},
     [REPL_VERB_HINT] = {&repli_hints_part, true},
@@ -98,6 +101,7 @@ static const struct verb {
     [REPL_VERB_BATCH_DONE] = {&repli_batchlog_part, true},
     [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_part, true},
     [REPL_VERB_PAXOS_ACCEPT] = {&repli_paxos_part, true},
+    [REPL_VERB_PAXOS_STATUS] = {&repli_paxos_part, false},
     [REPL_VERB_PAXOS_DONE] = {&repli_paxos_part, false},
 };
 
@@ -246,11 +250,10 @@ static const struct repli_part behind_part = {.on_epoch = behind_on_epoch};
 
 /* What replication/ does, in the order of opening. */
 static const struct repli_part *const parts[] = {
-    &repli_snitch_part,   &repli_gossip_part,     &repli_guest_part,
-    &repli_metadata_part, &repli_join_part,       &repli_hints_part,
-    &repli_batchlog_part, &repli_view_build_part, &repli_writes_part,
-    &repli_reads_part,    &repli_paxos_part,      &repli_streaming_part,
-    &repli_repairs_part,  &behind_part,           NULL,
+    &repli_snitch_part,  &repli_gossip_part, &repli_guest_part,    &repli_metadata_part,
+    &repli_join_part,    &repli_hints_part,  &repli_batchlog_part, &repli_view_build_part,
+    &repli_writes_part,  &repli_reads_part,  &repli_paxos_part,    &repli_streaming_part,
+    &repli_repairs_part, &repli_heal_part,   &behind_part,         NULL,
 };
 
 static int open_parts(struct repl *repl, const struct repl_initial *initial, struct base_err *err)
@@ -305,6 +308,7 @@ void repl_start(struct repl *repl)
     repli_event_begin(repl);
     BASE_ASSERT(!repl->started);
     repl->started = true;
+    repli_fences_refresh(repl);
     REPLI_EACH_PART(repl, part, start)
     part->start(repl);
     repli_event_end(repl);
@@ -327,6 +331,7 @@ void repl_close(struct repl *repl)
         repli_drop(repl, in);
     }
     repli_timer_disarm(repl, &repl->behind_timer);
+    repli_fences_close(repl);
     BASE_ASSERT(repl->call_count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
     BASE_ASSERT(!repl->timers);
     repli_event_end(repl);

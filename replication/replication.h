@@ -92,6 +92,9 @@ void repl_on_undelivered(struct repl *repl, uint64_t id);
  * may have been carried out. Says nothing of whether the peer lives. No effect when it was
  * answered. */
 void repl_on_unanswered(struct repl *repl, uint64_t id);
+/* The store's list of fences has changed. Several changes may be reported by one call. Must not be
+ * called before repl_start, which reads the list itself. */
+void repl_on_fences(struct repl *repl);
 
 /* Where we are. */
 

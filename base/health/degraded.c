@@ -30,6 +30,14 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                            "a listener cannot accept connections",
                                            "Raise the limit on open files or memory; the listener "
                                            "resumes without a restart."},
+    [BASE_DEGRADED_HEALING_BLOCKED] = {"healing_blocked", BASE_OK,
+                                       "a fenced range cannot be refetched from other replicas",
+                                       "Start the replicas that are down. If no replica has the "
+                                       "data, restore a backup or run `scrub`."},
+    [BASE_DEGRADED_PAXOS_ABSTAINING] =
+        {"paxos_abstaining", BASE_OK,
+         "the node has lost Paxos state and does not vote on all partitions",
+         "Start or remove the members that are down; voting resumes without a restart."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

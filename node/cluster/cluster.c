@@ -12,9 +12,11 @@
 
 #include "base/health/degraded.h"
 #include "base/log.h"
+#include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/fence_port.h"
 #include "node/cluster/owned.h"
 #include "node/cluster/service.h"
 #include "node/core/core.h"
@@ -286,6 +288,32 @@ static int64_t take_timestamp(void *ctx)
     return node_timestamp(((struct nodei_cluster *)ctx)->node);
 }
 
+static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
+{
+    return nodei_list_fences(((struct nodei_cluster *)ctx)->node->store, out, count);
+}
+
+static void salvage_table(void *ctx, struct base_uuid table_id)
+{
+    lsm_fences_salvage(((struct nodei_cluster *)ctx)->node->store, table_id);
+}
+
+static void report_fences(struct net_task *task)
+{
+    struct nodei_cluster *cluster = BASE_CONTAINER(task, struct nodei_cluster, fences_task);
+    atomic_store(&cluster->fences_posted, false);
+    if (cluster->repl)
+        repl_on_fences(cluster->repl);
+}
+
+/* Runs on any thread. */
+static void on_fences_changed(void *ctx)
+{
+    struct nodei_cluster *cluster = ctx;
+    if (!atomic_exchange(&cluster->fences_posted, true))
+        nodei_cluster_post(cluster, &cluster->fences_task);
+}
+
 static void on_load(struct net_timer *timer)
 {
     struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, load_timer);
@@ -308,6 +336,8 @@ static void *run_loop(void *ctx)
     struct base_err err = {0};
     pthread_mutex_lock(&cluster->mutex); /* until start_thread has written which thread this is */
     pthread_mutex_unlock(&cluster->mutex);
+    if (!cluster->node->guest)
+        lsm_fences_watch(cluster->node->store, on_fences_changed, cluster);
     repl_start(cluster->repl);
     look_services(cluster);
     publish_stage(cluster);
@@ -613,6 +643,8 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
         .store = node->guest ? NULL : &cluster->work.store,
         .meta = node->guest ? NULL : &cluster->work.meta,
         .timestamp = take_timestamp,
+        .list_fences = node->guest ? NULL : list_fences,
+        .salvage = salvage_table,
         .changed = on_changed,
         .repaired = on_repaired,
         .view_built = on_view_built,
@@ -685,6 +717,10 @@ static void close_parts(struct nodei_cluster *cluster)
 {
     NODEI_EACH_SERVICE(cluster, service, close)
     service->close(cluster);
+    if (!cluster->node->guest)
+        lsm_fences_watch(cluster->node->store, NULL, NULL);
+    if (cluster->repl && atomic_load(&cluster->fences_posted))
+        repl_on_fences(cluster->repl); /* The counter shard must not outlive a loss. */
     keep_counter_host(cluster);
     repl_close(cluster->repl);
     cluster->repl = NULL;
@@ -719,6 +755,7 @@ int nodei_cluster_open(struct node *node, const char *seeds, const struct nodei_
     cluster->transport.ops = &transport_ops;
     cluster->alarm_timer.fired = on_alarm;
     cluster->load_timer.fired = on_load;
+    cluster->fences_task.run = report_fences;
     pthread_mutex_init(&cluster->mutex, NULL);
     pthread_cond_init(&cluster->changed, NULL);
     node->cluster = cluster;

@@ -144,6 +144,8 @@ struct nodei_cluster {
     struct repl_alarm alarm;
     uint64_t alarm_due_ns; /* UINT64_MAX: not set */
     struct net_timer alarm_timer, close_timer, load_timer;
+    struct net_task fences_task; /* reports a change of the store's fences to `repl` */
+    atomic_bool fences_posted;
     struct repl_transport transport;
     struct inbound *spare_inbound;
     bool is_daemon, serves_clients;              /* of the native protocol */

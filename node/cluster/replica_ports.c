@@ -19,6 +19,7 @@
  *     timeout. */
 
 #include "base/health/degraded.h"
+#include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/blocks_port.h"
@@ -49,10 +50,12 @@ static enum nodei_work_lane lane_of(const struct repl_store_op *op)
 {
     bool is_long = (op->kind == REPL_STORE_READ && !op->is_short) ||
                    op->kind == REPL_STORE_REPAIR_BEGIN || op->kind == REPL_STORE_REPAIR_END;
-    return op->kind == REPL_STORE_BLOCKS || op->is_streamed ? NODEI_WORK_BLOCKS
-           : op->kind == REPL_STORE_WRITE                   ? NODEI_WORK_WRITES
-           : is_long                                        ? NODEI_WORK_LONG_READS
-                                                            : NODEI_WORK_READS;
+    bool is_transfer =
+        op->kind == REPL_STORE_BLOCKS || op->kind == REPL_STORE_CLEAR_FENCE || op->is_streamed;
+    return is_transfer                    ? NODEI_WORK_BLOCKS
+           : op->kind == REPL_STORE_WRITE ? NODEI_WORK_WRITES
+           : is_long                      ? NODEI_WORK_LONG_READS
+                                          : NODEI_WORK_READS;
 }
 
 /* Results, on the loop. */
@@ -233,6 +236,8 @@ static void read_with(struct node *node, struct node_session *session, struct ba
     if (!table) {
         op->rc = base_err_set(&op->err, BASE_E_NOTFOUND, "there is no such table here");
         *spare = reuse;
+    } else if (op->salvage) {
+        op->rc = lsm_read_salvaged(table, op->cmd, reuse, &source, &op->err);
     } else {
         op->rc =
             lsm_read(table, op->cmd, op->cmd->filter_count == 0, NULL, 0, reuse, &source, &op->err);
@@ -264,6 +269,14 @@ static void sync_store(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter(worker->writer.session);
     op->rc = lsm_sync(worker->work->node->store, &op->err);
+    nodei_leave(worker->writer.session);
+}
+
+static void clear_fence(struct nodei_worker *worker, struct repl_store_op *op)
+{
+    nodei_enter(worker->writer.session);
+    op->rc =
+        lsm_fence_clear(worker->work->node->store, op->fence->table_id, op->fence->id, &op->err);
     nodei_leave(worker->writer.session);
 }
 
@@ -304,6 +317,8 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
         op->rc = nodei_blocks_do(worker->work->node->store, op->blocks, &op->err);
     else if (op->kind == REPL_STORE_WRITE)
         write_alone(&worker->writer, op);
+    else if (op->kind == REPL_STORE_CLEAR_FENCE)
+        clear_fence(worker, op);
     else if (op->kind == REPL_STORE_COUNT)
         count(worker, op);
     else

@@ -16,8 +16,10 @@
 
 struct repl;
 struct repli_batchlog;
+struct repli_fence;
 struct repli_gossip;
 struct repli_guest;
+struct repli_heal;
 struct repli_hints;
 struct repli_join;
 struct repli_metadata;
@@ -152,6 +154,9 @@ struct repli_decisions {
     bool (*is_older_open)(const struct repl *repl);
     /* Must the read wait? Then `wait` is taken. Asked only while repl->undecided is not 0. */
     bool (*read_waits)(struct repl *repl, const struct base_read *cmd, struct repli_wait *wait);
+    /* Returns false if the read might overlook a chosen value because this node has lost Paxos
+     * state. Called only while repl->is_abstaining. */
+    bool (*may_read)(struct repl *repl, const struct base_read *cmd);
     /* The store has these mutations. Likewise. */
     void (*written)(struct repl *repl, struct base_slice group);
     /* A client's write with conditions that several replicas decide. */
@@ -220,7 +225,11 @@ struct repl {
     /* the store's submit for writes, while there are materialized views (replication/write) */
     enum repl_answer (*views_submit)(struct repl *repl, struct repl_store_op *op);
     const struct repli_decisions *decisions;
-    size_t undecided; /* partitions with a write that may have happened and is not here yet */
+    size_t undecided;   /* partitions with a write that may have happened and is not here yet */
+    bool is_abstaining; /* it has lost Paxos state (replication/paxos/recovery.c) */
+    struct repli_fence *fences; /* of the store (fences.h) */
+    size_t fence_count;
+    struct repli_timer fences_timer;
     struct repl_stats stats;
     struct repl_witness *witnesses;
     uint64_t witness, last_witness; /* of what starts now, or 0; the last one's id */
@@ -236,6 +245,7 @@ struct repl {
     struct repli_view_build *view_build;
     struct repli_streaming *streaming;
     struct repli_repairs *repairs;
+    struct repli_heal *heal;
     struct repli_paxos *paxos;
     struct repli_guest *guest;
 };

@@ -32,6 +32,8 @@ struct repli_part {
     /* A peer that was down is alive; a message could not be delivered to it. */
     void (*on_alive)(struct repl *repl, struct base_uuid host_id);
     void (*on_undelivered)(struct repl *repl, struct base_uuid host_id);
+    /* The store's fences have changed (fences.h). Also called before `start` if there are any. */
+    void (*on_fences)(struct repl *repl);
     /* A client's request begins. */
     void (*on_request)(struct repl *repl);
     void (*on_unavailable)(struct repl *repl); /* too few replicas answer: who lives, who owns? */

@@ -75,6 +75,14 @@ enum repl_store_kind {
     REPL_STORE_REPAIR_BEGIN,
     REPL_STORE_REPAIR_END,
     REPL_STORE_BLOCKS,
+    REPL_STORE_CLEAR_FENCE,
+};
+/* Tokens of a table in which the store may have lost data, as lsm/fence.h describes them. */
+struct repl_fence {
+    uint64_t id;
+    struct base_uuid table_id;
+    int64_t first, last; /* both inclusive; first > INT64_MIN */
+    bool is_pending;     /* the store has not salvaged the corrupt file yet */
 };
 /* As lsm_repair_begin and lsm_repair_end have them. */
 struct repl_store_repair {
@@ -140,6 +148,9 @@ struct repl_store_op {
     int (*consume)(struct repl_store_op *op, struct base_source *source, struct base_err *err);
     /* a few rows of one partition, which should not wait behind whole pages */
     bool is_short;
+    /* READ: return what is left inside salvaged fences instead of failing with CORRUPT; BUSY at a
+     * pending fence. WRITE: the write restores a fenced range, so view updates read in that way. */
+    bool salvage;
     /* Set while it is pending, when nobody wants the result any more: what has not begun need not.
      * rc is CLOSED then. */
     _Atomic bool unwanted;
@@ -150,6 +161,8 @@ struct repl_store_op {
     /* REPAIR_BEGIN, REPAIR_END. May take seconds. */
     struct repl_store_repair *repair;
     struct repl_blocks *blocks; /* BLOCKS: the issuer's until done */
+    /* CLEAR_FENCE: makes earlier writes durable, then removes this fence (lsm_fence_clear). */
+    const struct repl_fence *fence;
     /* Result: NOTFOUND: no such table here; OVERLOADED, NOSPACE, STOPPED, IO, CORRUPT, NOMEM. */
     int rc;
     struct base_err err;
@@ -225,6 +238,7 @@ enum repl_feature {
     REPL_FEATURE_VIEW_CONDITIONS,
     REPL_FEATURE_DEGRADED_GOSSIP,
     REPL_FEATURE_WRITE_EPOCHS,
+    REPL_FEATURE_FENCES,
     REPL_FEATURE_MADE_UP, /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -315,6 +329,11 @@ struct repl_ports {
     struct repl_meta *meta;   /* NULL: a guest */
     /* Timestamps: microseconds, strictly increasing per node. */
     int64_t (*timestamp)(void *ctx);
+    /* Returns the store's fences in an array that the caller frees, or NOMEM. Must not block. NULL
+     * if the store never has any. */
+    int (*list_fences)(void *ctx, struct repl_fence **out, size_t *count);
+    /* Permits the store to salvage the table's pending fences (lsm_fences_salvage). */
+    void (*salvage)(void *ctx, struct base_uuid table_id);
     /* The published snapshots changed, or a peer's liveness or where it serves clients, or our
      * stage did (may be NULL). */
     void (*changed)(void *ctx);
@@ -557,6 +576,7 @@ struct repl_histogram {
     X(write_unavailables) X(write_timeouts) X(write_failures) X(overloaded) \
     X(digest_mismatches) X(read_repairs) X(speculative_retries) X(short_reads) \
     X(repaired_ranges) X(repair_failures) X(repair_bytes) \
+    X(fences_healed) X(refetch_failures) X(refetch_bytes) \
     X(hints_created) X(hints_dispatched) X(hints_failed) X(hints_expired) X(hints_refused) \
     X(batches_replayed) X(gossip_rounds) X(gossip_bytes) \
     X(messages_sent) X(messages_received) X(messages_expired) \

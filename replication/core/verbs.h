@@ -48,6 +48,10 @@ enum repl_verb {
     REPL_VERB_PAXOS_PREPARE = 60, /* ballot, conditions, mutation → promise, what is there */
     REPL_VERB_PAXOS_ACCEPT = 61,  /* ballot, mutation → kept, or refused */
     REPL_VERB_PAXOS_DONE = 62,    /* one-way: rounds are over */
+    REPL_VERB_PAXOS_STATUS = 82, /* empty → abstains u8, highest ballot, age of the oldest value */
+    /* replication/read/refetch.c */
+    REPL_VERB_FENCES = 80,  /* table id, token → fenced u8, the last token for which that holds */
+    REPL_VERB_SALVAGE = 81, /* as READ, but returns what is left inside fences */
     REPL_VERB_ECHO = 50, /* empty → empty: is this peer really back (before marking it alive) */
 };
 

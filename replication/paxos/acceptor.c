@@ -202,6 +202,7 @@ static enum repl_answer submit(struct repl *repl, struct repli_paxos_ask *ask,
     ask->store_op.consume = consume;
     ask->store_op.is_short = true;
     ask->store_op.accepted_epoch = ask->epoch;
+    ask->store_op.salvage = kind == REPL_STORE_READ && ask->reading_done && repl->is_abstaining;
     ask->store_op.group = base_buf_view(&ask->group);
     ask->store_op.mutation_count = 1;
     ask->store_op.durability = REPL_DURABLE_SYNCED;
@@ -680,6 +681,10 @@ static void begin(struct repl *repl, struct repli_paxos_ask *ask)
         ask->admitted = ask->body.len + OP_COST;
     if (rc == BASE_OK)
         rc = read_body(repl, ask, &err);
+    if (rc == BASE_OK && BASE_UNLIKELY(repl->is_abstaining) &&
+        !repli_paxos_may_vote(repl, ask->instance, ask->accept || ask->deep))
+        rc =
+            base_err_set(&err, BASE_E_BUSY, "this node has lost Paxos state and does not vote yet");
     if (rc != BASE_OK)
         answer(repl, ask, rc, (struct base_slice){0}, err.text);
     else if (ask->accept)

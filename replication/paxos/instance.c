@@ -158,6 +158,8 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
         bytes = base_buf_view(&copy);
         own = base_buf_share(&copy);
     }
+    if (!i->accepted || !base_slice_equal(i->value_bytes, bytes))
+        i->opened_ns = repli_now(repl);
     const bool again = i->written && base_slice_equal(i->value_bytes, bytes);
     base_shared_release(i->value);
     i->value = own;

@@ -11,6 +11,7 @@
 #include "base/row/merge.h"
 #include "base/row/mutation.h"
 #include "base/type/key.h"
+#include "replication/core/fences.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 
@@ -198,6 +199,7 @@ static int take(struct repl *repl, struct base_slice found)
             return BASE_E_CORRUPT;
         if (!repli_instance_accept(repl, instance, ballot, NULL, bytes, &accepted))
             return BASE_E_NOMEM;
+        instance->opened_ns = 0;
     }
     return BASE_OK;
 }
@@ -206,6 +208,7 @@ static void loaded(struct repl *repl, struct load *load)
 {
     struct repli_paxos *part = repl->paxos;
     int rc = load->store_op.rc;
+    repli_fences_refresh(repl); /* The acceptor must not vote before it knows of a loss. */
     if (rc == BASE_OK)
         rc = take(repl, base_buf_view(&load->found));
     if (rc == BASE_OK) {
@@ -250,6 +253,7 @@ void repli_paxos_load(struct repl *repl)
     load->store_op.kind = REPL_STORE_READ;
     load->store_op.cmd = &load->cmd;
     load->store_op.consume = collect;
+    load->store_op.salvage = repl->is_abstaining;
     load->store_op.done = load_done;
     if (repli_store_submit(repl, &load->store_op) == REPL_DONE)
         loaded(repl, load);

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/health/degraded.h"
 #include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -46,18 +47,23 @@ static bool is_older_open(const struct repl *repl)
         for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
             if (i->accepted && i->epoch < repl->ring->fence)
                 return true;
-    return !part->loaded;
+    return !part->loaded || repli_paxos_awaits_live_members(repl);
 }
 
 static const struct repli_decisions decisions = {
     .is_older_open = is_older_open,
     .read_waits = read_waits,
+    .may_read = repli_paxos_may_read,
     .written = repli_paxos_written,
     .start = repli_proposal_start,
 };
 
 static void handle(struct repl *repl, struct repl_inbound *in)
 {
+    if (in->message.verb == REPL_VERB_PAXOS_STATUS) {
+        repli_paxos_handle_status(repl, in);
+        return;
+    }
     if (in->message.verb != REPL_VERB_PAXOS_DONE) {
         repli_paxos_handle(repl, in);
         return;
@@ -99,6 +105,13 @@ static bool paxos_idle(const struct repl *repl)
     return !repl->paxos->told && !repl->paxos->proposals && !repl->paxos->transactions;
 }
 
+static void paxos_report_degraded(const struct repl *repl, struct base_degraded *report)
+{
+    if (repl->is_abstaining)
+        base_degraded_add(report, BASE_DEGRADED_PAXOS_ABSTAINING, "%s",
+                          base_degraded_states[BASE_DEGRADED_PAXOS_ABSTAINING].cause);
+}
+
 static void paxos_close(struct repl *repl)
 {
     struct repli_paxos *part = repl->paxos;
@@ -107,6 +120,7 @@ static void paxos_close(struct repl *repl)
     repli_proposals_close(repl);
     repli_transactions_close(repl);
     repli_paxos_tell_close(repl);
+    repli_paxos_recovery_close(repl);
     repli_timer_disarm(repl, &part->load_again);
     struct repli_wait *waits = part->unloaded;
     part->unloaded = NULL;
@@ -128,4 +142,6 @@ const struct repli_part repli_paxos_part = {
     .is_idle = paxos_idle,
     .close = paxos_close,
     .handle = handle,
+    .report_degraded = paxos_report_degraded,
+    .on_fences = repli_paxos_on_fences,
 };

@@ -17,6 +17,7 @@
 struct base_mutation;
 struct base_transaction_partition;
 struct repli_paxos_ask;
+struct repli_paxos_recovery;
 struct transaction;
 
 #define REPLI_PAXOS_BUCKETS 4096u
@@ -61,6 +62,7 @@ struct repli_instance {
     struct base_slice value_bytes;
     size_t mutation_len;          /* of the value; what follows is a transaction's */
     uint64_t epoch;               /* when it was accepted */
+    uint64_t opened_ns;           /* when this value was first accepted; 0: before the start */
     uint64_t done, done_until_ns; /* the last one that a majority has, told for a moment more */
     bool written;                 /* the store has it, or there is nothing to write */
     unsigned busy;                /* operations at the store that come back to it */
@@ -90,6 +92,7 @@ struct repli_paxos {
     bool loaded;
     struct repli_wait *unloaded; /* reads that wait for it */
     struct repli_timer load_again;
+    struct repli_paxos_recovery *recovery; /* while repl->is_abstaining, memory permitting */
     /* proposer.c */
     struct repli_proposal *proposals;
     size_t proposal_count;
@@ -209,6 +212,18 @@ BASE_MUST int repli_paxos_done_read(struct base_arena *arena, const struct base_
 BASE_MUST int repli_paxos_done_get(struct base_source *source, int64_t now_s, uint64_t *ballot,
                                    struct base_err *err);
 void repli_paxos_load(struct repl *repl);
+
+/* Recovery from lost state (recovery.c). */
+
+void repli_paxos_on_fences(struct repl *repl);
+void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in);
+void repli_paxos_recovery_close(struct repl *repl);
+/* These two apply only while repl->is_abstaining. `completes` is true for an ACCEPT, and for the
+ * PREPARE of a round that completes an earlier value. */
+bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *instance, bool completes);
+bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd);
+/* Returns whether a live member may still hold a chosen value that this node has forgotten. */
+bool repli_paxos_awaits_live_members(const struct repl *repl);
 
 /* A poll (poll.c). */
 

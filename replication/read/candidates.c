@@ -10,7 +10,7 @@ static bool is_local_dc(const struct repl *repl, uint16_t member)
     return base_slice_equal(repl->ring->members[member].dc, repl->config.dc);
 }
 
-static bool reserve_members(struct repli_fetch *f, size_t count)
+bool repli_fetch_reserve_members(struct repli_fetch *f, size_t count)
 {
     if (count <= f->member_cap)
         return true;
@@ -48,7 +48,8 @@ int repli_fetch_candidates(struct repli_fetch *f, const struct repli_need *need,
     struct repl *repl = f->repl;
     f->member_count = 0;
     f->repaired_s = placement->repaired_s;
-    if (!reserve_members(f, set->count))
+    f->each_dc = need->each_dc;
+    if (!repli_fetch_reserve_members(f, set->count))
         return BASE_E_NOMEM;
     for (size_t i = 0; i < set->count; i++) {
         uint16_t member = set->members[i];
@@ -60,4 +61,15 @@ int repli_fetch_candidates(struct repli_fetch *f, const struct repli_need *need,
     if (need->each_dc)
         quorums_first(f, need, placement, range);
     return BASE_OK;
+}
+
+void repli_fetch_keep_dc(struct repli_fetch *f, struct base_uuid host_id)
+{
+    const struct ring_member *members = f->ring->members;
+    const struct base_slice dc = members[ring_member_find(f->ring, host_id)].dc;
+    size_t kept = f->next_member > f->required ? f->next_member : f->required;
+    for (size_t i = kept; i < f->member_count; i++)
+        if (base_slice_equal(members[f->members[i]].dc, dc))
+            f->members[kept++] = f->members[i];
+    f->member_count = kept < f->member_count ? kept : f->member_count;
 }

@@ -18,7 +18,8 @@
  *     once for each start and next.
  *  2. A round is made under the snapshot of its moment. STALE: it is tried again when our epoch has
  *     moved, and after AGAIN_NS: a replica may have lacked a write alone. UNAVAILABLE: once, for
- *     who is gone may have left the cluster, and a guest has not heard of it.
+ *     who is gone may have left the cluster, and a guest has not heard of it. BUSY: a replica that
+ *     the level needs is healing, and the round is repeated until the deadline.
  *  3. What the read points to (cmd, table) is the caller's; the position and the page are ours. */
 #include "base/log.h"
 #include "base/type/key.h"
@@ -30,6 +31,7 @@
 #include "ring/members.h"
 
 #define AGAIN_NS (UINT64_C(20) * 1000000u)
+#define HEALING_NS (UINT64_C(50) * 1000000u)
 #define ADMIT_BYTES ((size_t)16 << 10)
 
 struct read_state {
@@ -301,10 +303,26 @@ static bool look_again(struct read_state *s)
     return true;
 }
 
+static void wait_for_healing(struct read_state *s)
+{
+    struct repl_read *read = s->read;
+    if (repli_now(s->repl) + 2 * HEALING_NS < s->deadline_ns)
+        repli_timer_arm_after(s->repl, &s->timer, HEALING_NS);
+    else if (is_clients(read))
+        page_end(s, base_err_wrap(&read->outcome.err, BASE_E_TIMEOUT,
+                                  "Operation timed out while a replica was healing"));
+    else
+        page_end(s, BASE_E_BUSY);
+}
+
 /* A round failed. STALE: somebody is ahead of us, or of what we thought (invariant 2). */
 static void round_failed(struct read_state *s, int rc)
 {
     struct repl *repl = s->repl;
+    if (rc == BASE_E_BUSY) {
+        wait_for_healing(s);
+        return;
+    }
     if ((rc != BASE_E_STALE && !(rc == BASE_E_UNAVAILABLE && look_again(s))) ||
         repli_now(repl) >= s->deadline_ns) {
         page_end(s, rc);
@@ -597,7 +615,10 @@ static void reads_close(struct repl *repl)
 
 static void reads_handle(struct repl *repl, struct repl_inbound *in)
 {
-    repli_replica_read_handle(repl, in);
+    if (in->message.verb == REPL_VERB_FENCES)
+        repli_fences_handle(repl, in);
+    else
+        repli_replica_read_handle(repl, in);
 }
 
 const struct repli_part repli_reads_part = {

@@ -49,11 +49,19 @@ static void speculate(struct repl *repl, struct repli_timer *timer)
 
 /* Which of several causes says most: what can be tried again first, then a replica's own error,
  * then silence. */
-enum failure_rank { RANK_UNAVAILABLE = 1, RANK_OVERLOADED, RANK_TIMEOUT, RANK_ERROR, RANK_STALE };
+enum failure_rank {
+    RANK_UNAVAILABLE = 1,
+    RANK_OVERLOADED,
+    RANK_TIMEOUT,
+    RANK_ERROR,
+    RANK_BUSY,
+    RANK_STALE
+};
 
 static enum failure_rank rank_of(int rc)
 {
     return rc == BASE_E_STALE         ? RANK_STALE
+           : rc == BASE_E_BUSY        ? RANK_BUSY
            : rc == BASE_E_UNAVAILABLE ? RANK_UNAVAILABLE
            : rc == BASE_E_OVERLOADED  ? RANK_OVERLOADED
            : rc == BASE_E_TIMEOUT     ? RANK_TIMEOUT
@@ -65,6 +73,9 @@ static void contact_failed(struct repli_contact *c, int rc, const char *text)
     struct repli_fetch *f = c->fetch;
     c->state = REPLI_CONTACT_FAILED;
     c->rc = rc;
+    /* At EACH_QUORUM only a replica of its own data centre can replace a fenced one. */
+    if (f->each_dc && (rc == BASE_E_CORRUPT || rc == BASE_E_BUSY))
+        repli_fetch_keep_dc(f, c->peer.host_id);
     if (rc != BASE_E_TIMEOUT && f->failures < REPL_FAILED_MAX)
         f->failed[f->failures] = (struct repl_failed){c->peer.host_id, rc};
     f->failures += rc != BASE_E_TIMEOUT;
@@ -200,12 +211,14 @@ static void ask_replica(struct repli_contact *c, bool digest)
     if (!c->self) {
         c->call.done = call_done;
         repli_call_start(repl, &c->call, c->peer, f->lane,
-                         f->copies ? REPL_VERB_COPY : REPL_VERB_READ, body,
-                         f->deadline_ns > now ? f->deadline_ns - now : 0);
+                         c->salvage  ? REPL_VERB_SALVAGE
+                         : f->copies ? REPL_VERB_COPY
+                                     : REPL_VERB_READ,
+                         body, f->deadline_ns > now ? f->deadline_ns - now : 0);
         return;
     }
     struct repli_replica_read *r;
-    if (repli_replica_read_start(repl, body, local_done, c, &r) == REPL_PENDING) {
+    if (repli_replica_read_start(repl, body, c->salvage, local_done, c, &r) == REPL_PENDING) {
         c->local = r;
     } else if (r) {
         local_take(c, r);
@@ -230,6 +243,7 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     c->fetch = f;
     c->peer = (struct repli_peer){m->host_id, m->address};
     c->self = repli_is_self(repl, m->host_id);
+    c->salvage = at < f->salvage_count;
     c->repair_count = 0;
     c->repair_failed = c->has_page = c->has_digest = false;
     c->rc = BASE_OK;
@@ -474,6 +488,17 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
         repair_answered(c, written, err.text);
 }
 
+static void compare_pages(struct repli_fetch *f)
+{
+    int rc = repli_repair_merge(f, false, &f->err);
+    if (rc == BASE_OK)
+        rc = f->compare(f);
+    if (rc == BASE_OK)
+        answer_with(f, &f->merged, f->end);
+    else
+        finish(f, rc);
+}
+
 static void begin_repair(struct repli_fetch *f)
 {
     bool blocking = f->repair_bytes ||
@@ -591,6 +616,8 @@ static void step_asking(struct repli_fetch *f)
     if (full) {
         if (f->phase == REPLI_FETCH_ROW_KEYS)
             begin_places(f);
+        else if (f->compare)
+            compare_pages(f);
         else
             begin_repair(f);
         return;

@@ -94,6 +94,9 @@ void repli_fetch_put(struct repli_fetch *f)
     f->phase = REPLI_FETCH_IDLE;
     f->again = false;
     f->done = NULL;
+    f->compare = NULL;
+    f->salvage_count = 0;
+    f->each_dc = false;
     buf_idle(&f->page);
     buf_idle(&f->merged);
     buf_idle(&f->row_keys);

@@ -31,6 +31,7 @@ struct slot {
     struct slot *next;
     int64_t after, upto;
     enum slot_state state;
+    bool is_apart; /* it was planned under keeps_apart */
     struct repli_fetch *fetch;
     struct base_buf position; /* pkey, ckey: go on behind it; empty: from the beginning */
     size_t pkey_len;
@@ -50,6 +51,7 @@ struct repli_range {
     unsigned count, asked;
     int64_t next_after; /* not cut yet: behind this */
     bool cut_all;
+    bool keeps_apart; /* a replica was fenced: neighbouring ranges are not joined any more */
     unsigned factor;
     size_t choice; /* the fetches' (read_private.h) */
     uint64_t subranges_done, rows_seen, bytes_seen;
@@ -217,7 +219,7 @@ static int plan(struct slot *slot)
     while (at->upto < slot->upto) {
         const struct ring_range *next = at + 1;
         BASE_ASSERT(next < end);
-        if (need.each_dc || range->read->dc_count || at->move || next->move ||
+        if (need.each_dc || range->keeps_apart || range->read->dc_count || at->move || next->move ||
             intersect(slot->fetch, &next->read, false) < need.required) {
             slot->upto = at->upto;
             break;
@@ -255,11 +257,12 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     page_end(range, rc, more);
 }
 
-/* STALE makes the caller ask for the page once more. What has been taken off the queue for this one
- * would be missing then: it is handed out instead, and the rest asked again for the next page. */
+/* STALE and BUSY make the caller ask for the page once more. What has been taken off the queue
+ * for this one would be missing then: it is handed out instead, and the rest asked again for the
+ * next page. */
 static void page_fail(struct repli_range *range, int rc)
 {
-    if (rc == BASE_E_STALE && range->end.len)
+    if ((rc == BASE_E_STALE || rc == BASE_E_BUSY) && range->end.len)
         page_finish(range, true, 0);
     else
         page_end(range, rc, false);
@@ -273,7 +276,10 @@ static void slot_done(struct repli_fetch *f)
     range->choice = f->choice;
     range->asked--;
     slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
-    if (range->active) {
+    if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_apart) {
+        /* Joining may have left no replica to replace the fenced one. Plan the slot again. */
+        range->keeps_apart = true;
+    } else if (range->active) {
         struct repl_outcome *outcome = &range->result.outcome;
         outcome->received = f->received;
         outcome->failures = f->failures;
@@ -353,6 +359,7 @@ static int slot_ask(struct slot *slot)
     f->done = slot_done;
     f->ctx = slot;
     slot->state = SLOT_ASKED;
+    slot->is_apart = range->keeps_apart;
     range->asked++;
     repli_fetch_start(f);
     return BASE_OK;

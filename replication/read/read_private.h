@@ -6,6 +6,7 @@
  * fetch_pool.c   fetches that nobody uses now
  * compare.c      a repair's: where replicas differ
  * read_repair.c  pages that differ: merged, and what each replica lacks
+ * refetch.c      a fenced range of this replica: restored from the others
  * command.c      a READ's body
  * replica.c      the replica's part
  * by_index.c     conditions that the replicas judge: which, and what pages by them name
@@ -41,6 +42,7 @@ struct repli_replica_read {
     struct repl_command request;
     struct base_read partition, range;
     bool has_partition, has_range;
+    bool salvage;               /* as in struct repl_store_op */
     uint64_t fence;             /* the ring's when it was admitted */
     struct base_schema *schema; /* by index: with the table, for another thread */
     struct repl_page_writer writer;
@@ -60,7 +62,7 @@ struct repli_replica_read {
 /* Our own part of a read: rc and page are there (DONE) or `done` will be called, from a later
  * event. NULL in *out: out of memory. Given back by repli_replica_read_put, or by itself after
  * repli_replica_read_forget. */
-enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice body,
+enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
                                           void (*done)(struct repl *repl,
                                                        struct repli_replica_read *r),
                                           void *ctx, struct repli_replica_read **out);
@@ -79,6 +81,7 @@ struct repli_contact {
     struct repli_fetch *fetch;
     struct repli_peer peer; /* in fetch->ring */
     bool self;
+    bool salvage; /* it is asked for what is left inside its fences */
     struct repli_call call;
     struct repli_replica_read *local; /* pending, on ourselves */
     uint64_t sent_ns;
@@ -126,8 +129,14 @@ struct repli_fetch {
     void *ctx;
     /* Who may be asked, the best first (repli_fetch_candidates). */
     int64_t repaired_s; /* the placement's */
+    bool each_dc;       /* the level needs a quorum of every data centre */
     uint16_t *members;
     size_t member_count, member_cap, next_member;
+    /* For a refetch; both are zero in a new fetch. The first `salvage_count` members are asked with
+     * SALVAGE. `compare` replaces read repair: it is called when differing pages have been merged
+     * into `merged` and `end`, and its error fails the fetch. */
+    size_t salvage_count;
+    int (*compare)(struct repli_fetch *fetch);
     /* The result. */
     int rc;
     struct base_err err;
@@ -178,6 +187,10 @@ void repli_fetches_free(struct repl *repl); /* the free lists */
 BASE_MUST int repli_fetch_candidates(struct repli_fetch *fetch, const struct repli_need *need,
                                      const struct ring_placement *placement,
                                      const struct ring_range *range);
+/* Removes the members that have not been asked and are not in the data centre of `host_id`. */
+void repli_fetch_keep_dc(struct repli_fetch *fetch, struct base_uuid host_id);
+/* Makes `members` large enough. Returns false if memory is exhausted. */
+bool repli_fetch_reserve_members(struct repli_fetch *fetch, size_t count);
 /* After how long without an answer one more replica is asked (the table's speculative_retry): 0 at
  * once, UINT64_MAX never. */
 uint64_t repli_speculate_after(const struct repl *repl, struct base_slice option,
@@ -213,6 +226,11 @@ struct repl_page_end repli_smallest_end(const struct repli_fetch *fetch, size_t 
 
 /* Do all that have answered say the same as `page`? */
 bool repli_pages_equal(struct repli_fetch *fetch, struct repli_contact *page);
+/* Opens the selected contacts' pages, up to `end`, as one source that keeps tombstones. */
+enum repli_pages { REPLI_PAGES_ALL, REPLI_PAGES_OWN, REPLI_PAGES_OTHERS };
+BASE_MUST int repli_merge_pages(const struct repli_fetch *fetch, enum repli_pages which,
+                                const struct repl_page_end *end, struct base_source **out,
+                                struct base_err *err);
 /* Merge the pages of the contacts that have one into fetch->merged, up to the smallest end; each
  * contact's `repair` gets what it lacks of that, if `repair`. */
 BASE_MUST int repli_repair_merge(struct repli_fetch *fetch, bool repair, struct base_err *err);
@@ -228,6 +246,9 @@ enum repl_answer repli_local_write_start(
     struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err);
 void repli_local_write_forget(struct repli_local_write *write);
 void repli_local_writes_free(struct repl *repl);
+
+/* Answers a FENCES request (refetch.c). */
+void repli_fences_handle(struct repl *repl, struct repl_inbound *in);
 
 /* Token ranges (range.c). */
 

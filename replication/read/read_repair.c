@@ -333,16 +333,16 @@ struct repl_page_end repli_smallest_end(const struct repli_fetch *f, size_t *n)
     return least;
 }
 
-/* All pages as one source up to `end`. */
-static int merge_pages(const struct repli_fetch *f, size_t n, const struct repl_page_end *end,
-                       struct base_source **out, struct base_err *err)
+int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
+                      const struct repl_page_end *end, struct base_source **out,
+                      struct base_err *err)
 {
     const struct base_read *cmd = &f->request.cmd;
-    struct base_source **sources = calloc(n, sizeof *sources);
+    struct base_source **sources = calloc(f->member_count, sizeof *sources);
     size_t opened = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read repair");
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
-        if (!has_page(c))
+        if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_OWN)))
             continue;
         rc = repl_page_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened], err);
         opened += rc == BASE_OK;
@@ -355,7 +355,7 @@ static int merge_pages(const struct repli_fetch *f, size_t n, const struct repl_
                   .purgeable_ts = INT64_MAX},
     };
     if (rc == BASE_OK) {
-        rc = base_merge_open(sources, n, &options, out, err);
+        rc = base_merge_open(sources, opened, &options, out, err);
     } else {
         for (size_t i = 0; i < opened; i++)
             sources[i]->ops->close(sources[i]);
@@ -408,7 +408,7 @@ int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
     struct repl_page_end end = repli_smallest_end(f, &n);
     struct base_source *merged;
     BASE_ASSERT(n >= f->required);
-    int rc = merge_pages(f, n, &end, &merged, err);
+    int rc = repli_merge_pages(f, REPLI_PAGES_ALL, &end, &merged, err);
     if (rc != BASE_OK)
         return rc;
     rc = write_merged(f, merged, &end, err);

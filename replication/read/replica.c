@@ -12,8 +12,11 @@
  *     it depends on what we have, not on what our index has, or on whether we have one.
  *  4. A struct is in the store's hands, or waits to be put, or is in the free list; one whose
  *     answer nobody wants goes to the free list when the store gives it back.
- *  5. What may have been chosen by Paxos, and is not written here yet, is waited for. */
+ *  5. What may have been chosen by Paxos, and is not written here yet, is waited for.
+ *  6. A read that fails only because this replica is healing fails with BUSY. The coordinator then
+ *     asks another replica, or waits if it needs this one. */
 #include "base/type/key.h"
+#include "replication/core/fences.h"
 #include "replication/read/read.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
@@ -80,9 +83,10 @@ void repli_replica_reads_free(struct repl *repl)
 
 /* Is it ours. */
 
-/* Are we read for everything that the command covers? */
+/* Are we read for everything that the command covers? For a salvage read it is enough that we are
+ * written: a pending replica heals too. */
 static bool is_owner(const struct repl *repl, const struct ring_placement *placement,
-                     const struct base_read *cmd)
+                     const struct base_read *cmd, bool salvage)
 {
     int self = repli_self(repl);
     if (self < 0)
@@ -93,7 +97,7 @@ static bool is_owner(const struct repl *repl, const struct ring_placement *place
     const struct ring_range *range = ring_placement_find(placement, cmd->token_after + 1),
                             *end = placement->ranges + placement->range_count;
     for (; range < end; range++) {
-        if (!ring_set_has(&range->read, self))
+        if (!ring_set_has(salvage ? &range->write : &range->read, self))
             return false;
         if (range->upto >= cmd->token_upto)
             break;
@@ -135,7 +139,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     if (r->request.truncated_us != table->truncated_us)
         return base_err_set(&r->err, BASE_E_STALE, "table %.*s.%.*s was truncated",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    if (!is_owner(repl, placement, cmd))
+    if (!is_owner(repl, placement, cmd, r->salvage))
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not read for that part of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
@@ -226,6 +230,17 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
 
 static void store_done(struct repl_store_op *op);
 
+/* Invariant 6. */
+static void take_store_result(struct repli_replica_read *r)
+{
+    r->rc = r->op.rc;
+    if (BASE_LIKELY(r->rc == BASE_OK))
+        return;
+    r->err = r->op.err;
+    if (r->rc == BASE_E_CORRUPT && repli_fences_are_healing(r->repl, r->request.cmd.table_id))
+        r->rc = r->err.code = BASE_E_BUSY;
+}
+
 /* What indexes find, instead of a page. As go_on. */
 static bool go_on_counting(struct repli_replica_read *r)
 {
@@ -269,12 +284,12 @@ static bool go_on(struct repli_replica_read *r)
             .cmd = !last && r->has_partition ? &r->partition : &r->range,
             .consume = consume,
             .is_short = is_short(r),
+            .salvage = r->salvage,
             .ctx = r,
         };
         if (repli_store_submit(r->repl, &r->op) == REPL_PENDING)
             return false;
-        if ((r->rc = r->op.rc) != BASE_OK)
-            r->err = r->op.err;
+        take_store_result(r);
     }
 }
 
@@ -323,8 +338,7 @@ static void store_done(struct repl_store_op *op)
 {
     struct repli_replica_read *r = op->ctx;
     struct repl *repl = r->repl;
-    if ((r->rc = op->rc) != BASE_OK)
-        r->err = op->err;
+    take_store_result(r);
     bool wanted = r->in || r->done;
     if (!wanted)
         repli_replica_read_put(repl, r);
@@ -341,6 +355,11 @@ static bool begin(struct repl *repl, struct repli_replica_read *r)
     /* who was just told so, and tries once more, would wait for what is there no more */
     if (repl->closing && r->rc == BASE_OK)
         r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node closes");
+    if (BASE_UNLIKELY(repl->is_abstaining) && r->rc == BASE_OK && !r->request.at_once &&
+        !repl->decisions->may_read(repl, &r->request.cmd))
+        r->rc = base_err_set(&r->err, BASE_E_BUSY,
+                             "this replica has lost Paxos state and serves only reads at ONE until "
+                             "the range's other replicas have completed all earlier rounds");
     if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.at_once &&
         repl->decisions->read_waits(repl, &r->request.cmd, &r->wait))
         return false;
@@ -400,7 +419,7 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
     return rc;
 }
 
-enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice body,
+enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
                                           void (*done)(struct repl *repl,
                                                        struct repli_replica_read *r),
                                           void *ctx, struct repli_replica_read **out)
@@ -408,6 +427,7 @@ enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice b
     struct repli_replica_read *r = *out = read_new(repl);
     if (!r)
         return REPL_DONE;
+    r->salvage = salvage;
     r->done = done;
     r->ctx = ctx;
     r->rc = read_start(repl, r, body);
@@ -474,6 +494,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     r->in = in;
+    r->salvage = in->message.verb == REPL_VERB_SALVAGE;
     r->rc = read_start(repl, r, in->message.body);
     if (begin(repl, r))
         answer_peer(repl, r);

@@ -42,11 +42,13 @@ void repli_walk_retry(struct repli_walk *walk, int rc, const char *text)
     base_trace(walk->repl->ports.log, "all rows of %.*s: %s: %s", BASE_SLICE_ARG(walk->keyspace),
                base_err_words(rc), text);
     end_read(walk);
-    if (++walk->tries == TELL_TRIES && walk->tries_max == 0)
+    /* A replica that is healing will succeed, or fail with another error, so that is no try. */
+    walk->tries += rc != BASE_E_BUSY;
+    if (rc != BASE_E_BUSY && walk->tries == TELL_TRIES && walk->tries_max == 0)
         base_logf(walk->repl->ports.log, BASE_LOG_WARN,
                   "rows of keyspace %.*s are wanted here and cannot be had; trying on: %s",
                   BASE_SLICE_ARG(walk->keyspace), text);
-    if (walk->tries == walk->tries_max) {
+    if (rc != BASE_E_BUSY && walk->tries == walk->tries_max) {
         walk->ended(walk, rc);
         return;
     }

@@ -5,5 +5,6 @@
 #include "replication/core/part.h"
 
 extern const struct repli_part repli_repairs_part;
+extern const struct repli_part repli_heal_part; /* heal.c */
 
 #endif

@@ -806,4 +806,5 @@ const struct repli_part repli_writes_part = {
     .close = writes_close,
     .handle = repli_writes_handle,
     .on_epoch = writes_on_epoch,
+    .on_fences = repli_counter_leader_on_fences,
 };

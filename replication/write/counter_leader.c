@@ -12,7 +12,8 @@
  *     round would count from, and undo.
  *  3. Our shard is in our store as far as it was ever told to anybody. Where that is not certain we
  *     count under another host: after a start that follows no clean stop (whoever opens us draws
- *     it), and when we take over tokens, which may have been ours before.
+ *     it), when we take over tokens, which may have been ours before, and when the store has lost
+ *     data.
  *  4. A message is carried out once: one that comes again is known (the last SEEN_MAX), and one
  *     that may have reached us before we began names another generation than ours. Whoever sent it
  *     is told how long ago that was, and knows whether he sent it before. */
@@ -324,8 +325,9 @@ static enum repl_answer step(struct repl *repl, struct round *r)
         fail_round(repl, r, rc, false, &outcome.err);
         return REPL_DONE;
     case STAGE_READING:
-        if (rc != BASE_OK) {
-            fail_round(repl, r, rc, false, &r->store_op.err);
+        if (rc != BASE_OK) { /* If the row is fenced, the coordinator picks another leader. */
+            fail_round(repl, r, rc == BASE_E_CORRUPT ? BASE_E_UNAVAILABLE : rc, false,
+                       &r->store_op.err);
             return REPL_DONE;
         }
         if (!is_outdated(repl, r))
@@ -600,6 +602,13 @@ void repli_counter_leader_on_epoch(struct repl *repl, struct repli_counter_leade
     if (leader->ring)
         ring_state_release(leader->ring);
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
+}
+
+/* Which table lost data is not known if `scrub` has cleared the fence already, so any fence counts.
+ */
+void repli_counter_leader_on_fences(struct repl *repl)
+{
+    repl->writes->counter_leader->counts = false;
 }
 
 /* The part. */

@@ -197,6 +197,7 @@ static enum repl_answer read_partition(struct repl *repl, struct view_write *w)
     w->cmd.epoch = repl_epoch(repl);
     w->store_op.cmd = &w->cmd;
     w->store_op.consume = find_updates;
+    w->store_op.salvage = w->outer->salvage;
     w->store_op.is_short = w->cmd.slices.count <= SHORT_READ && w->cmd.slices.count > 0 &&
                            w->cmd.slices.ranges[0].lo.len > 0;
     return repli_store_submit(repl, &w->store_op);
@@ -351,6 +352,10 @@ static void end(struct repl *repl, struct view_write *w)
     w->outer->rc = rc;
     if (rc != BASE_OK)
         w->outer->err = w->store_op.err;
+    /* The old rows are fenced. CORRUPT would mean that the write is bad; this error makes the
+     * sender keep it as a hint. */
+    if (rc == BASE_E_CORRUPT && !w->writing)
+        w->outer->rc = w->outer->err.code = BASE_E_UNAVAILABLE;
     if (w->kept && w->ours == w->updates.count && w->outer->durability != REPL_DURABLE_MEMORY)
         repli_batchlog_applied(repl, w->kept);
     if (w->kept)

@@ -66,6 +66,7 @@ threaded_tests_more += tests/sim/threads_test
 check_LTLIBRARIES += tests/sim/libcluster.la
 tests_sim_libcluster_la_SOURCES = \
 	node/cluster/blocks_port.c \
+	node/cluster/fence_port.c \
 	node/cluster/owned.c \
 	node/core/void.c \
 	tests/sim/cluster_away.c \
@@ -73,6 +74,8 @@ tests_sim_libcluster_la_SOURCES = \
 	tests/sim/cluster_batch.c \
 	tests/sim/cluster_batch.h \
 	tests/sim/cluster_change.c \
+	tests/sim/cluster_corrupt.c \
+	tests/sim/cluster_corrupt.h \
 	tests/sim/cluster_end.c \
 	tests/sim/cluster_end.h \
 	tests/sim/cluster_fault.c \

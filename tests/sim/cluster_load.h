@@ -160,8 +160,9 @@ struct cl_load {
     struct cl_asked *asked;
     struct cl_client *clients;
     bool stopping;
-    bool local; /* levels are of the coordinator's data centre alone */
-    bool calm;  /* no faults: nothing may be refused */
+    bool local;         /* levels are of the coordinator's data centre alone */
+    bool may_be_fenced; /* reads may fail with CORRUPT while healing is blocked */
+    bool calm;          /* no faults: nothing may be refused */
     /* from a write's begin until its coordinator has seen to every replica: it has it, or there is
      * a hint in the log */
     uint64_t duty_ns;

@@ -14,6 +14,7 @@
 #include "base/row/mutation.h"
 #include "base/schema/tombstone_gc.h"
 #include "catalog/catalog.h"
+#include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "node/cluster/blocks_port.h"
 #include "node/cluster/owned.h"
@@ -221,6 +222,8 @@ static bool write_is_lost(struct cluster_node *node, const struct repl_store_op 
             base_schema_table_by_id(repl_schema(node->repl), m.table_id);
         return table && table->view;
     }
+    case CLUSTER_CANARY_NO_REFETCH:
+        return op->salvage;
     case CLUSTER_CANARY_HINTS_DROPPED:
         return hint;
     case CLUSTER_CANARY_BATCHLOG:
@@ -303,7 +306,9 @@ static const struct base_source_ops lacking_ops = {lacking_partition, lacking_ne
 static int store_read(struct cluster_node *node, struct repl_store_op *op)
 {
     struct base_source *source;
-    int rc = cluster_store_read(node, op->cmd, &source, &op->err);
+    struct lsm_table *table = op->salvage ? lsm_table_find(node->store, op->cmd->table_id) : NULL;
+    int rc = table ? lsm_read_salvaged(table, op->cmd, NULL, &source, &op->err)
+                   : cluster_store_read(node, op->cmd, &source, &op->err);
     if (rc != BASE_OK)
         return rc;
     struct lacking lacking = {{&lacking_ops}, source, {0}};
@@ -368,6 +373,9 @@ static void store_carry_out(struct cluster_node *node, struct repl_store_op *op)
     case REPL_STORE_REPAIR_BEGIN:
     case REPL_STORE_REPAIR_END:
         op->rc = store_repair(node, op);
+        break;
+    case REPL_STORE_CLEAR_FENCE:
+        op->rc = lsm_fence_clear(node->store, op->fence->table_id, op->fence->id, &op->err);
         break;
     case REPL_STORE_BLOCKS:
         op->rc = node->fs ? nodei_blocks_do(node->store, op->blocks, &op->err) : BASE_OK;

@@ -554,7 +554,7 @@ static void check_outcome(struct cl_client *c)
     bool allowed =
         o->rc == BASE_E_UNAVAILABLE || o->rc == BASE_E_TIMEOUT || o->rc == BASE_E_UNKNOWN ||
         o->rc == BASE_E_OVERLOADED || o->rc == BASE_E_CLOSED || o->rc == BASE_E_IO ||
-        o->rc == BASE_E_STOPPED ||
+        o->rc == BASE_E_STOPPED || (o->rc == BASE_E_CORRUPT && load->may_be_fenced) ||
         (moved && (o->rc == BASE_E_STALE || o->rc == BASE_E_NOTFOUND || o->rc == BASE_E_INVALID));
     if (!allowed || ((load->calm || c->final) && !moved))
         cluster_fail(load->w, "a read at level %d through %s ends with %s%s: %s",

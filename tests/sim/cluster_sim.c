@@ -17,6 +17,7 @@
 #include "tests/lib/scale.h"
 #include "tests/sim/cluster_away.h"
 #include "tests/sim/cluster_batch.h"
+#include "tests/sim/cluster_corrupt.h"
 #include "tests/sim/cluster_end.h"
 #include "tests/sim/cluster_members.h"
 #include "tests/sim/cluster_regroup.h"
@@ -111,6 +112,7 @@ struct run {
     bool prompt; /* who ends is missed at once: draw_duties */
     struct cmb_options members;
     struct wl_options workloads;
+    uint64_t corrupt_every_ns; /* 0: no SSTable is corrupted */
     enum scene scene;
     uint64_t away_ns; /* a data centre, and nobody writes */
 };
@@ -445,6 +447,16 @@ static void draw_workloads(struct run *r, const struct settings *s, uint64_t see
         r->load.changes = 3;
 }
 
+/* Every other run corrupts SSTables, unless it gives up replicas of its own accord. */
+static void draw_corruption(struct run *r, const struct settings *s, uint64_t seed)
+{
+    struct rng rng = rng_seeded(seed ^ 0x636f7272757074);
+    const bool wanted = s->canary ? s->canary == CLUSTER_CANARY_NO_REFETCH
+                                  : !is_regression(seed) && rng_one_in(&rng, 2);
+    if (wanted && r->scene == SCENE_NONE && !r->prompt && !r->load.alters && !is_calm(r))
+        r->corrupt_every_ns = (100 + rng_below(&rng, 1000)) * CLUSTER_MS;
+}
+
 /* One partition's key is as long as can be, and is in each of its messages: fewer of them, so that
  * such a run takes as long as others. */
 static void draw_long_key(struct run *r)
@@ -503,6 +515,7 @@ static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
     if (seed % 64 == 19 && r->scene != SCENE_AWAY && r->scene != SCENE_LEFT_OUT)
         draw_long_key(r);
     draw_workloads(r, s, seed);
+    draw_corruption(r, s, seed);
     r->load.clients += r->workloads.clients;
 }
 
@@ -541,6 +554,8 @@ static void print_run(const struct run *r)
         printf("  scene: %s\n", scene_names[r->scene]);
     if (r->load.alters)
         printf("  keyspaces get other replication factors\n");
+    if (r->corrupt_every_ns)
+        printf("  SSTables are corrupted every %" PRIu64 " ms\n", r->corrupt_every_ns / CLUSTER_MS);
     cl_options_print(&r->load, stdout);
     wl_print_options(&r->workloads, stdout);
     cf_options_print(&r->faults, stdout);
@@ -679,6 +694,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     struct cluster_world *w = cluster_must(calloc(1, sizeof *w));
     struct cl_load load;
     struct cf_faults faults;
+    struct cc_corruption corruption;
     struct cmb_members members;
     struct wl_mix *workloads = cluster_must(calloc(1, sizeof *workloads));
     draw_run(&r, s, seed);
@@ -690,6 +706,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cl_init(&load, w, &r.load);
     wl_init(workloads, &load, &r.workloads);
     load.calm = is_calm(&r);
+    load.may_be_fenced = r.corrupt_every_ns || r.faults.allowed[CF_disk_error];
     load.duty_ns = duty_ns(&r);
     load.model.syncs_fail = r.faults.allowed[CF_disk_error];
     if (r.formed) {
@@ -703,6 +720,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     w->quiet_net = false;
     cl_begin(&load);
     cf_begin(&faults, w, &load, &r.faults);
+    cc_begin(&corruption, &faults, r.corrupt_every_ns);
     cmb_begin(&members, w, &load, &r.members);
     wl_set_up(workloads);
     if (r.scene == SCENE_RECOVER)
@@ -714,12 +732,14 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cl_stop(&load);
     cmb_stop(&members);
     cf_heal(&faults);
+    cc_finish(&corruption);
     ce_converge(w, &load, cf_harms_disks(&r.faults));
     if (!cluster_run_until(w, versions_are_known, NULL, 60 * CLUSTER_S))
         cluster_fail(w, "a member's version is not what its program speaks");
     if (!s->quiet)
         print_end(w, &load);
     record_coverage(&load, &faults);
+    cc_record_coverage(&corruption);
     uint64_t hash = w->trace.hash;
     cmb_fini(&members);
     cf_fini(&faults);

@@ -16,17 +16,19 @@
 #include "base/clock.h"
 #include "base/schema/schema.h"
 #include "catalog/catalog.h"
+#include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "node/cluster/fence_port.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",     "early_ack", "no_promise",   "no_repair",     "hints_dropped",  "tombstone",
-    "batchlog", "index",     "silence",      "one_partition", "repaired_early", "not_accepted",
-    "purge",    "void",      "local_serial", "counted_twice", "view_update",    "half_commit",
-    "truncate", "old_epoch", "pending",      "read_early",
+    "none",     "early_ack",  "no_promise",   "no_repair",     "hints_dropped",  "tombstone",
+    "batchlog", "index",      "silence",      "one_partition", "repaired_early", "not_accepted",
+    "purge",    "void",       "local_serial", "counted_twice", "view_update",    "half_commit",
+    "truncate", "no_refetch", "old_epoch",    "pending",       "read_early",
 };
 
 void *cluster_must(void *p)
@@ -326,6 +328,33 @@ struct base_log *cluster_node_log(struct cluster_node *node)
     return node->world->trace.out ? &node->log : NULL;
 }
 
+static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
+{
+    return nodei_list_fences(((struct cluster_node *)ctx)->store, out, count);
+}
+
+static void salvage_table(void *ctx, struct base_uuid table_id)
+{
+    struct cluster_node *node = ctx;
+    lsm_fences_salvage(node->store, table_id);
+    cluster_work_post(node);
+}
+
+static void report_fences(struct cluster_world *w, struct cluster_event *event)
+{
+    struct cluster_node *node = BASE_CONTAINER(event, struct cluster_node, fences_event);
+    (void)w;
+    repl_on_fences(node->repl);
+    cluster_work_post(node);
+}
+
+static void on_fences_changed(void *ctx)
+{
+    struct cluster_node *node = ctx;
+    if (!cluster_is_posted(&node->fences_event))
+        cluster_post(node->world, &node->fences_event, node, 0, report_fences);
+}
+
 static int open_repl(struct cluster_node *node, const struct repl_initial *initial,
                      struct base_err *err)
 {
@@ -352,6 +381,8 @@ static int open_repl(struct cluster_node *node, const struct repl_initial *initi
         .store = node->guest ? NULL : &node->store_port,
         .meta = node->guest ? NULL : &node->meta_port,
         .timestamp = port_timestamp,
+        .list_fences = node->store ? list_fences : NULL,
+        .salvage = salvage_table,
         .changed = port_changed,
         .ctx = node,
     };
@@ -365,6 +396,10 @@ static void process_end(struct cluster_node *node, bool crash)
     node->state = CLUSTER_NODE_DYING;
     node->ended_ns = w->now_ns;
     cluster_ops_end(node, crash);
+    if (node->store)
+        lsm_fences_watch(node->store, NULL, NULL);
+    if (node->repl && cluster_is_posted(&node->fences_event))
+        repl_on_fences(node->repl);
     node->counter_host = node->repl && (!crash || w->options.keeps_counter_host)
                              ? repl_counter_host(node->repl)
                              : (struct base_uuid){{0}};
@@ -373,6 +408,7 @@ static void process_end(struct cluster_node *node, bool crash)
     node->repl = NULL;
     cluster_cancel(w, &node->alarm_event);
     cluster_cancel(w, &node->work_event);
+    cluster_cancel(w, &node->fences_event);
     cluster_inbounds_free(node);
     if (!node->guest)
         cluster_store_close(node, crash);
@@ -450,6 +486,8 @@ bool cluster_node_start(struct cluster_node *node, struct base_err *err)
         process_end(node, true);
         return false;
     }
+    if (node->store)
+        lsm_fences_watch(node->store, on_fences_changed, node);
     repl_start(node->repl);
     cluster_work_post(node);
     return true;

@@ -91,6 +91,7 @@ enum cluster_canary {
     CLUSTER_CANARY_VIEW_UPDATE,    /* replicas of a view acknowledge updates without storing them */
     CLUSTER_CANARY_HALF_COMMIT,    /* a transaction writes only one of its two tables */
     CLUSTER_CANARY_TRUNCATE,       /* the store accepts writes from before a TRUNCATE */
+    CLUSTER_CANARY_NO_REFETCH,     /* a fence is cleared without the refetched rows */
     /* of ranges on their way: these three last */
     CLUSTER_CANARY_OLD_EPOCH,  /* what was planned for the owners before is let in */
     CLUSTER_CANARY_PENDING,    /* who is still copying acknowledges writes and does not do them */
@@ -175,7 +176,7 @@ struct cluster_node {
     bool paused;
     uint64_t resumed_ns; /* when it went on last */
     struct cluster_event *held, **held_end;
-    struct cluster_event alarm_event, work_event;
+    struct cluster_event alarm_event, work_event, fences_event;
     uint64_t alarm_at_ns;             /* by the node's own clock */
     struct cluster_op *ops;           /* pending port operations */
     struct cluster_message *inbounds; /* requests it has, neither answered nor dropped */

@@ -203,7 +203,8 @@ static void check_error(struct wl_client *client, const struct repl_outcome *out
     const bool is_timeout = rc == BASE_E_TIMEOUT || rc == BASE_E_UNKNOWN;
     const bool is_temporary = is_timeout || rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED ||
                               rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_STOPPED ||
-                              rc == BASE_E_NOSPACE || rc == BASE_E_BUSY || rc == BASE_E_STALE;
+                              rc == BASE_E_NOSPACE || rc == BASE_E_BUSY || rc == BASE_E_STALE ||
+                              (rc == BASE_E_CORRUPT && load->may_be_fenced);
     const bool has_cause = !load->calm || load->log.schema->epoch > base->schema->epoch ||
                            (is_timeout && client->run->workload->uses_paxos);
     if (!is_temporary || !has_cause)

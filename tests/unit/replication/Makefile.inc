@@ -141,6 +141,13 @@ tests_unit_replication_write_keepers_test_SOURCES = tests/unit/replication/write
 tests_unit_replication_write_keepers_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_write_keepers_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/replication/repair/heal_test
+TESTS += tests/unit/replication/repair/heal_test
+tests_unit_replication_repair_heal_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \
+	tests/unit/replication/repair/heal_test.c
+tests_unit_replication_repair_heal_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_repair_heal_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/replication/repair/repair_test
 TESTS += tests/unit/replication/repair/repair_test
 tests_unit_replication_repair_repair_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \

@@ -1,0 +1,35 @@
+/* The store's fences in replication's terms (fence_port.h). */
+#include "node/cluster/fence_port.h"
+
+#include <stdlib.h>
+
+#include "lsm/fence.h"
+#include "replication/core/ports.h"
+
+int nodei_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *count)
+{
+    struct lsm_fence *listed = NULL;
+    size_t capacity = 0, found;
+    *out = NULL;
+    *count = 0;
+    while ((found = lsm_fences_list(store, listed, capacity)) > capacity) {
+        free(listed);
+        capacity = 2 * found;
+        listed = malloc(capacity * sizeof *listed);
+        if (!listed)
+            return BASE_E_NOMEM;
+    }
+    struct repl_fence *fences = found ? malloc(found * sizeof *fences) : NULL;
+    for (size_t i = 0; fences && i < found; i++)
+        fences[i] = (struct repl_fence){.id = listed[i].id,
+                                        .table_id = listed[i].table_id,
+                                        .first = listed[i].first,
+                                        .last = listed[i].last,
+                                        .is_pending = listed[i].sstable_id != 0};
+    free(listed);
+    if (found && !fences)
+        return BASE_E_NOMEM;
+    *out = fences;
+    *count = found;
+    return BASE_OK;
+}

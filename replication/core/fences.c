@@ -1,0 +1,108 @@
+/* The mirror of the store's fences (fences.h). */
+#include "replication/core/fences.h"
+
+#include <stdlib.h>
+
+#include "replication/core/part.h"
+#include "replication/replication.h"
+
+#define RETRY_NS UINT64_C(100000000)
+
+struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id)
+{
+    for (size_t i = 0; i < repl->fence_count; i++)
+        if (repl->fences[i].range.id == id)
+            return &repl->fences[i];
+    return NULL;
+}
+
+void repli_fences_notify(struct repl *repl)
+{
+    if (repl->closing)
+        return;
+    REPLI_EACH_PART(repl, part, on_fences)
+    part->on_fences(repl);
+    for (size_t i = 0; i < repl->fence_count; i++)
+        repl->fences[i].is_new = false;
+}
+
+static void retry_listing(struct repl *repl, struct repli_timer *timer)
+{
+    (void)timer;
+    repl_on_fences(repl);
+}
+
+void repli_fences_notify_later(struct repl *repl)
+{
+    repl->fences_timer.fired = retry_listing;
+    repli_timer_arm_after(repl, &repl->fences_timer, RETRY_NS);
+}
+
+/* Returns whether the list has changed. */
+static bool read_list(struct repl *repl)
+{
+    struct repl_fence *listed = NULL;
+    size_t count = 0;
+    if (!repl->ports.list_fences || repl->closing)
+        return false;
+    int rc = repl->ports.list_fences(repl->ports.ctx, &listed, &count);
+    struct repli_fence *fences = count ? calloc(count, sizeof *fences) : NULL;
+    if (rc != BASE_OK || (count && !fences)) {
+        free(listed);
+        free(fences);
+        repli_fences_notify_later(repl);
+        return false;
+    }
+    bool changed = count != repl->fence_count;
+    for (size_t i = 0; i < count; i++) {
+        const struct repli_fence *known = repli_fence_find(repl, listed[i].id);
+        fences[i] = known ? *known
+                          : (struct repli_fence){.range = listed[i],
+                                                 .progress = {.after = listed[i].first - 1}};
+        fences[i].is_new = !known;
+        changed |= !known;
+    }
+    free(listed);
+    free(repl->fences);
+    repl->fences = fences;
+    repl->fence_count = count;
+    return changed;
+}
+
+void repli_fences_refresh(struct repl *repl)
+{
+    if (read_list(repl))
+        repli_fences_notify(repl);
+}
+
+void repl_on_fences(struct repl *repl)
+{
+    repli_event_begin(repl);
+    /* The parts are called even if the list looks the same: `scrub` may have raised a fence and
+     * cleared it again since the last call. */
+    (void)read_list(repl);
+    repli_fences_notify(repl);
+    repli_event_end(repl);
+}
+
+bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
+{
+    bool any = false;
+    repli_fences_refresh(repl);
+    for (size_t i = 0; i < repl->fence_count; i++) {
+        if (!base_uuid_equal(repl->fences[i].range.table_id, table_id))
+            continue;
+        if (repl->fences[i].is_blocked)
+            return false;
+        any = true;
+    }
+    return any;
+}
+
+void repli_fences_close(struct repl *repl)
+{
+    repli_timer_disarm(repl, &repl->fences_timer);
+    free(repl->fences);
+    repl->fences = NULL;
+    repl->fence_count = 0;
+}

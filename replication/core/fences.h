@@ -1,0 +1,39 @@
+/* The fences of the local store, as replication sees them (decision 47).
+ *
+ * A fence is a token range of a table in which this replica may have lost data. It is unrelated to
+ * ring_state.fence, which is an epoch. This file mirrors the store's list. The parts react to
+ * changes in their `on_fences` function, and replication/repair/heal.c clears the fences. */
+#ifndef REPLICATION_CORE_FENCES_H
+#define REPLICATION_CORE_FENCES_H
+
+#include "replication/core/core.h"
+
+/* How far a fence has been refetched. It survives failed attempts, but not a restart. */
+struct repli_refetch_progress {
+    int64_t after; /* the fence's tokens up to this one are complete */
+    bool gained;   /* other replicas supplied missing data for the segment that follows `after` */
+};
+
+struct repli_fence {
+    struct repl_fence range;
+    bool is_new;      /* it was not in the previous list; meaningful during `on_fences` */
+    bool is_released; /* the loss is made up for, and the fence may be cleared */
+    bool is_blocked;  /* healing waits for a replica or for the operator */
+    struct repli_refetch_progress progress;
+    unsigned failures; /* consecutive failed attempts */
+    uint64_t retry_ns; /* monotonic time of the next attempt */
+};
+
+/* Reads the store's list into repl->fences, keeps the state of the fences that remain, and calls
+ * the parts if the list has changed. Pointers into the list are invalid afterwards. */
+void repli_fences_refresh(struct repl *repl);
+/* Calls every part's `on_fences`: now, or after refreshing the list a moment later. */
+void repli_fences_notify(struct repl *repl);
+void repli_fences_notify_later(struct repl *repl);
+/* Returns the fence with this id, or NULL. */
+struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id);
+/* Returns whether the table has fences that are all expected to heal soon. Refreshes the list. */
+bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
+void repli_fences_close(struct repl *repl);
+
+#endif

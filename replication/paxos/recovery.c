@@ -1,0 +1,352 @@
+/* Recovery of an acceptor that has lost Paxos state (decision 47).
+ *
+ * A fence on one of the Paxos tables means that promises, accepted values or records of completed
+ * rounds may be gone. An acceptor that voted regardless could help to choose a second value, so it
+ * abstains until nothing depends on what it has forgotten:
+ *
+ *  1. It waits until every round that it may have voted in has timed out (`quiet_ns`).
+ *  2. It asks each member for its highest ballot, and promises no lower one afterwards.
+ *  3. It repeats the request until the member holds no value that it accepted before `quiet_ns`.
+ *     Acceptors complete such rounds by themselves, using majorities without this node.
+ *
+ * The acceptor votes on a partition again once the partition's other replicas have all passed step
+ * 3. The fences are released when all members have.
+ *
+ * If the intact replicas of a partition are not a majority (replication factor 2, or several
+ * losses), step 3 needs this node. It then votes in the rounds that complete earlier values. */
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/type/key.h"
+#include "replication/core/fences.h"
+#include "replication/paxos/paxos_private.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+#define POLL_NS UINT64_C(250000000)
+#define STATUS_LEN (1 + 8 + 8)
+/* An older program cannot report its open rounds. It is assumed to complete each in this time. */
+#define ASSUMED_AGE_NS (3 * REPLI_PAXOS_SETTLE_MAX_NS)
+
+struct peer {
+    struct repli_call call;
+    struct peer *next;
+    struct base_uuid host_id;
+    bool has_answered;  /* step 2 */
+    bool is_settled;    /* step 3 */
+    bool is_recovering; /* it abstains too */
+};
+
+struct repli_paxos_recovery {
+    uint64_t quiet_ns; /* monotonic */
+    /* Accepted values are missing from memory too, so reads might overlook a chosen one. */
+    bool lost_accepted;
+    struct peer *peers;
+    struct repli_timer timer;
+    struct repl_store_op write; /* of the new floor */
+    struct base_buf group;
+    bool is_writing;
+    uint64_t written_quiet_ns; /* quiet_ns when that write began */
+};
+
+static bool is_paxos_table(struct base_uuid id)
+{
+    return base_uuid_equal(id, repl_paxos_table_id) ||
+           base_uuid_equal(id, repl_paxos_done_table_id);
+}
+
+static struct peer *find_peer(const struct repli_paxos_recovery *r, struct base_uuid host_id)
+{
+    struct peer *peer = r->peers;
+    while (peer && !base_uuid_equal(peer->host_id, host_id))
+        peer = peer->next;
+    return peer;
+}
+
+static void free_peers(struct repl *repl, struct repli_paxos_recovery *r)
+{
+    for (struct peer *peer; (peer = r->peers) != NULL;) {
+        r->peers = peer->next;
+        repli_call_cancel(repl, &peer->call);
+        free(peer);
+    }
+}
+
+void repli_paxos_recovery_close(struct repl *repl)
+{
+    struct repli_paxos_recovery *r = repl->paxos->recovery;
+    if (!r)
+        return;
+    free_peers(repl, r);
+    repli_timer_disarm(repl, &r->timer);
+    base_buf_fini(&r->group);
+    free(r);
+    repl->paxos->recovery = NULL;
+    repl->is_abstaining = false;
+}
+
+/* This acceptor's status. */
+
+/* Returns the monotonic time at which the oldest open value was accepted, or UINT64_MAX. */
+static uint64_t oldest_open_ns(const struct repli_paxos *part)
+{
+    uint64_t oldest = UINT64_MAX;
+    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS; b++)
+        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
+            if (i->accepted && i->opened_ns < oldest)
+                oldest = i->opened_ns;
+    return oldest;
+}
+
+static uint64_t highest_ballot(const struct repli_paxos *part)
+{
+    uint64_t highest = part->floor > part->last_ballot ? part->floor : part->last_ballot;
+    for (size_t n = 0; n < REPLI_PAXOS_PROMISES; n++)
+        highest = part->promises[n] > highest ? part->promises[n] : highest;
+    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS; b++)
+        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
+            highest = i->promised > highest ? i->promised : highest;
+    return highest;
+}
+
+void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
+{
+    const struct repli_paxos *part = repl->paxos;
+    if (!part->loaded) {
+        repli_reply_failure(repl, in, BASE_E_OVERLOADED, (struct base_slice){0},
+                            "the Paxos state has not been loaded yet");
+        return;
+    }
+    const uint64_t oldest = oldest_open_ns(part);
+    uint8_t body[STATUS_LEN] = {repl->is_abstaining};
+    base_put_le64(body + 1, highest_ballot(part));
+    base_put_le64(body + 9, oldest == UINT64_MAX ? 0
+                            : oldest == 0        ? UINT64_MAX
+                                                 : repli_now(repl) - oldest);
+    repli_reply(repl, in, base_slice(body, sizeof body));
+}
+
+/* Polling the members. */
+
+static void record_status(struct repl *repl, struct peer *peer, uint64_t asked_ns, uint64_t ballot,
+                          uint64_t age_ns)
+{
+    struct repli_paxos *part = repl->paxos;
+    if (!peer->has_answered && ballot > part->floor)
+        part->floor = ballot;
+    peer->has_answered = true;
+    peer->is_settled = age_ns <= asked_ns - part->recovery->quiet_ns;
+}
+
+static void assume_status(struct repl *repl, struct peer *peer, uint64_t asked_ns)
+{
+    record_status(repl, peer, asked_ns, (uint64_t)base_clock_wall(repl->ports.clock).us,
+                  ASSUMED_AGE_NS);
+}
+
+static void take_status(struct repl *repl, struct repli_call *call, int rc,
+                        const struct base_message *reply)
+{
+    struct peer *peer = BASE_CONTAINER(call, struct peer, call);
+    if (rc == BASE_E_VERSION)
+        assume_status(repl, peer, call->sent_ns);
+    if (rc != BASE_OK || reply->body.len != STATUS_LEN ||
+        base_get_le64(reply->body.data + 1) >= INT64_MAX)
+        return;
+    peer->is_recovering = reply->body.data[0];
+    record_status(repl, peer, call->sent_ns, base_get_le64(reply->body.data + 1),
+                  base_get_le64(reply->body.data + 9));
+}
+
+/* Returns whether the member has passed step 3, and asks it again if it has not. */
+static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_t member)
+{
+    const struct repli_peer to = repli_member_peer(repl, member);
+    struct peer *peer = find_peer(r, to.host_id);
+    if (!peer && (peer = calloc(1, sizeof *peer)) != NULL) {
+        *peer = (struct peer){.call.done = take_status, .next = r->peers, .host_id = to.host_id};
+        r->peers = peer;
+    }
+    if (!peer || peer->is_settled || peer->call.pending || !repl_is_alive(repl, to.host_id))
+        return peer && peer->is_settled;
+    if (repl_has(repl, REPL_FEATURE_FENCES))
+        repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
+                         (struct base_slice){0}, repl->config.read_timeout_ns);
+    else
+        assume_status(repl, peer, repli_now(repl));
+    return false;
+}
+
+static void end_recovery(struct repl_store_op *op)
+{
+    struct repl *repl = op->ctx;
+    struct repli_paxos_recovery *r = repl->paxos->recovery;
+    r->is_writing = false;
+    repli_fences_refresh(repl);
+    if (op->rc != BASE_OK || r->written_quiet_ns != r->quiet_ns)
+        return;
+    for (size_t i = 0; i < repl->fence_count; i++)
+        repl->fences[i].is_released |= is_paxos_table(repl->fences[i].range.table_id);
+    base_logf(repl->ports.log, BASE_LOG_INFO,
+              "Paxos: no round depends on the lost state any more; this node votes again");
+    repli_paxos_recovery_close(repl);
+    repli_fences_notify(repl);
+}
+
+/* The row that reserves ballots may be among the lost ones. */
+static void write_floor(struct repl *repl, struct repli_paxos_recovery *r)
+{
+    const struct repli_paxos *part = repl->paxos;
+    base_buf_reset(&r->group);
+    if (repli_paxos_put_reserved(&r->group, part->reserved > part->floor ? part->reserved
+                                                                         : part->floor) != BASE_OK)
+        return;
+    r->is_writing = true;
+    r->written_quiet_ns = r->quiet_ns;
+    r->write = (struct repl_store_op){.kind = REPL_STORE_WRITE,
+                                      .done = end_recovery,
+                                      .group = base_buf_view(&r->group),
+                                      .mutation_count = 1,
+                                      .durability = REPL_DURABLE_SYNCED,
+                                      .timeout_ns = repl->config.write_timeout_ns,
+                                      .ctx = repl};
+    if (repli_store_submit(repl, &r->write) == REPL_DONE)
+        end_recovery(&r->write);
+}
+
+static void poll_members(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_paxos_recovery *r = repl->paxos->recovery;
+    if (repl->draining)
+        return;
+    repli_timer_arm_after(repl, timer, POLL_NS);
+    bool all =
+        repl->paxos->loaded && repli_self(repl) >= 0 && oldest_open_ns(repl->paxos) >= r->quiet_ns;
+    for (size_t member = 0; member < repl->ring->member_count; member++)
+        if (!repli_is_self(repl, repl->ring->members[member].host_id))
+            all &= poll_member(repl, r, member);
+    if (all && !r->is_writing)
+        write_floor(repl, r);
+}
+
+void repli_paxos_on_fences(struct repl *repl)
+{
+    struct repli_paxos *part = repl->paxos;
+    bool is_new = false, lost_accepted = false;
+    for (size_t i = 0; i < repl->fence_count; i++) {
+        const struct repli_fence *fence = &repl->fences[i];
+        if (!is_paxos_table(fence->range.table_id) || fence->is_released)
+            continue;
+        is_new |= fence->is_new || !part->recovery;
+        lost_accepted |=
+            !part->loaded && base_uuid_equal(fence->range.table_id, repl_paxos_table_id);
+    }
+    if (!is_new)
+        return;
+    if (!repl->is_abstaining)
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "Paxos: this node has lost acceptor state and abstains from lightweight "
+                  "transactions until the other replicas have completed all earlier rounds");
+    repl->is_abstaining = true;
+    if (repli_timer_is_armed(&part->load_again))
+        repli_timer_arm_after(repl, &part->load_again, 0);
+    if (!part->recovery) {
+        part->recovery = calloc(1, sizeof *part->recovery);
+        if (!part->recovery) {
+            repli_fences_notify_later(repl);
+            return;
+        }
+        part->recovery->timer.fired = poll_members;
+        base_buf_init(&part->recovery->group, SIZE_MAX);
+    }
+    struct repli_paxos_recovery *r = part->recovery;
+    free_peers(repl, r);
+    r->lost_accepted |= lost_accepted;
+    r->quiet_ns = repli_now(repl) + repl->config.conditional_timeout_ns + REPLI_PAXOS_SETTLE_NS;
+    repli_timer_arm(repl, &r->timer, r->quiet_ns);
+}
+
+/* What the acceptor may do. */
+
+enum progress { PROGRESS_NONE, PROGRESS_ANSWERED, PROGRESS_SETTLED };
+
+/* Returns the step that all other replicas of the range have passed. */
+static enum progress range_progress(const struct repl *repl, const struct ring_range *range)
+{
+    enum progress least = PROGRESS_SETTLED;
+    for (uint16_t i = 0; i < range->write.count; i++) {
+        const struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
+        if (repli_is_self(repl, host_id))
+            continue;
+        const struct peer *peer = find_peer(repl->paxos->recovery, host_id);
+        if (!peer || !peer->has_answered)
+            return PROGRESS_NONE;
+        if (!peer->is_settled)
+            least = PROGRESS_ANSWERED;
+    }
+    return least;
+}
+
+static bool has_intact_majority(const struct repl *repl, const struct ring_set *set)
+{
+    unsigned intact = 0;
+    for (uint16_t i = 0; i < set->count; i++) {
+        const struct peer *peer =
+            find_peer(repl->paxos->recovery, repl->ring->members[set->members[i]].host_id);
+        intact += peer && !peer->is_recovering;
+    }
+    return intact > set->count / 2u;
+}
+
+static const struct ring_placement *placement_of(struct repl *repl, struct base_uuid table_id)
+{
+    const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
+    return table && repl->paxos->recovery
+               ? repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace))
+               : NULL;
+}
+
+bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, bool completes)
+{
+    const struct ring_placement *placement = placement_of(repl, i->table_id);
+    if (!placement)
+        return false;
+    const struct ring_range *range = ring_placement_find(placement, base_token_get(i->pkey));
+    const enum progress progress = range_progress(repl, range);
+    const bool holds_old_value = i->accepted && i->opened_ns < repl->paxos->recovery->quiet_ns;
+    if (progress == PROGRESS_SETTLED && !holds_old_value)
+        return true;
+    const bool is_needed = range->move ? !has_intact_majority(repl, &range->move->from) ||
+                                             !has_intact_majority(repl, &range->move->to)
+                                       : !has_intact_majority(repl, &range->write);
+    return completes && is_needed && progress != PROGRESS_NONE;
+}
+
+bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd)
+{
+    if (repl->paxos->recovery && !repl->paxos->recovery->lost_accepted)
+        return true;
+    const struct ring_placement *placement = placement_of(repl, cmd->table_id);
+    if (!placement)
+        return false;
+    const int64_t first = cmd->pkey.len ? base_token_get(cmd->pkey.data) : cmd->token_after + 1,
+                  last = cmd->pkey.len ? first : cmd->token_upto;
+    const struct ring_range *range = ring_placement_find(placement, first);
+    while (range_progress(repl, range) == PROGRESS_SETTLED && range->upto < last)
+        range++;
+    return range_progress(repl, range) == PROGRESS_SETTLED;
+}
+
+bool repli_paxos_awaits_live_members(const struct repl *repl)
+{
+    const struct repli_paxos_recovery *r = repl->paxos->recovery;
+    for (size_t i = 0; r && r->lost_accepted && i < repl->ring->member_count; i++) {
+        const struct base_uuid host_id = repl->ring->members[i].host_id;
+        const struct peer *peer = find_peer(r, host_id);
+        if (!repli_is_self(repl, host_id) && repl_is_alive(repl, host_id) &&
+            !(peer && peer->is_settled))
+            return true;
+    }
+    return false;
+}

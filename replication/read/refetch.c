@@ -1,0 +1,522 @@
+/* Refetching one segment of a fenced range (refetch.h).
+ *
+ *   1. Ask each live replica whether it is fenced at the segment's first token, and how far that
+ *      answer holds (FENCES). The shortest answer ends the segment.
+ *   2. Fetch the segment page by page from all of them and from this node. Fenced replicas return
+ *      what they can still read (SALVAGE). Equal pages cost only a digest. Pages are paced
+ *      at the streaming rate.
+ *   3. Write what this node lacks. Nothing is written to other replicas, because the local page may
+ *      hold rows whose tombstones were lost.
+ *
+ * Invariants:
+ *  1. The sources are either all other replicas, or include a quorum of unfenced ones, both of all
+ *     replicas and of this data centre's. This node does not count. Such a quorum intersects every
+ *     write that a QUORUM or LOCAL_QUORUM read is entitled to see.
+ *  2. If every replica is fenced and none has anything that this node lacks, they have lost the
+ *     same data, and the segment stays fenced.
+ *  3. The lost block may have held a tombstone that the other replicas have purged. Local cells
+ *     that are older than the purge horizon and that a quorum of unfenced replicas lacks are
+ *     deleted locally. A write with an old timestamp that is still in flight looks the same, so the
+ *     difference must persist for longer than the write timeout. */
+#include "replication/read/refetch.h"
+
+#include <inttypes.h>
+
+#include "base/log.h"
+#include "base/row/mutation.h"
+#include "base/type/key.h"
+#include "replication/read/read_private.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+#define PAGE_BYTES ((uint64_t)256 << 10)
+#define GROUP_MAX ((size_t)64 << 20)
+#define FENCES_REQUEST_LEN (16 + 8)
+#define FENCES_REPLY_LEN (1 + 8)
+#define LONG_AGO_S 1 /* the deletion time of a tombstone that may be purged at once */
+
+/* Another replica that is alive. */
+struct source {
+    struct repli_call call;
+    struct repli_refetch *refetch;
+    uint16_t member; /* in the placement's snapshot */
+    bool is_fenced;
+};
+
+struct repli_refetch {
+    struct repl *repl;
+    void (*done)(struct repl *repl, const struct repli_refetch_result *result);
+    struct repli_refetch_result result;
+    struct base_uuid table_id;
+    int64_t upto; /* the end of the segment */
+    struct repli_timer timer;
+
+    struct base_schema *schema;
+    const struct base_table *table;
+    struct ring_placement *placement;
+    const struct ring_range *range;
+    struct source *sources;
+    size_t source_count, fenced_count, unanswered;
+    bool has_quorum; /* of unfenced sources */
+
+    struct repli_fetch *fetch;
+    struct base_buf position; /* pkey and ckey of the previous page's end; empty at first */
+    size_t pkey_len;
+    /* The mutations for this page: what this node lacks, followed by the deletions of invariant 3.
+     */
+    struct base_buf group;
+    size_t lacking_len, lacking_count, deletion_count;
+    uint8_t suspected[REPL_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
+    struct repl_store_op write;
+};
+
+void repli_refetch_close(struct repli_refetch *r)
+{
+    if (!r)
+        return;
+    repli_timer_disarm(r->repl, &r->timer);
+    for (size_t i = 0; i < r->source_count; i++)
+        repli_call_cancel(r->repl, &r->sources[i].call);
+    if (r->fetch)
+        repli_fetch_put(r->fetch);
+    if (r->schema)
+        base_schema_release(r->schema);
+    ring_placement_release(r->placement);
+    base_buf_fini(&r->position);
+    base_buf_fini(&r->group);
+    free(r->sources);
+    free(r);
+}
+
+/* Every step starts from the timer, so that ports that answer at once cause no recursion. */
+static void schedule(struct repli_refetch *r, uint64_t after_ns,
+                     void (*step)(struct repl *repl, struct repli_timer *timer))
+{
+    r->timer.fired = step;
+    repli_timer_arm_after(r->repl, &r->timer, after_ns);
+}
+
+static void report_result(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_refetch *r = BASE_CONTAINER(timer, struct repli_refetch, timer);
+    r->done(repl, &r->result);
+    repli_refetch_close(r);
+}
+
+static void finish(struct repli_refetch *r, int rc)
+{
+    r->result.rc = rc;
+    if (rc == BASE_OK)
+        r->result.progress = (struct repli_refetch_progress){.after = r->upto};
+    schedule(r, 0, report_result);
+}
+
+static void fail_unrecoverable(struct repli_refetch *r, const char *cause)
+{
+    r->result.needs_scrub = true;
+    finish(r, base_err_set(&r->result.err, BASE_E_CORRUPT, "%s", cause));
+}
+
+/* Comparing pages. */
+
+/* Appends a row that deletes the parts of `encoded` that are live and older than `horizon_s`.
+ * Appends nothing if there are none. */
+static int put_row_deletion(const struct repli_refetch *r, struct base_slice encoded,
+                            int64_t horizon_s, struct base_buf *out)
+{
+    struct base_row row;
+    struct base_row_builder builder;
+    struct base_cell cell;
+    if (!encoded.len)
+        return BASE_OK;
+    if (!base_row_decode(encoded, &row))
+        return BASE_E_CORRUPT;
+    int rc = base_row_begin(&builder, out, row.row_ts);
+    if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
+        rc = base_row_put_liveness(&builder, 1, LONG_AGO_S + 1); /* Expiring wins the tie. */
+    struct base_cells cells = base_cells_begin(&row);
+    while (rc == BASE_OK && base_cells_next(&cells, &cell) > 0) {
+        /* A counter may differ in one shard only, unless a repair has compared it. */
+        bool may_differ =
+            (cell.flags & BASE_CELL_COUNTER) && cell.ts / 1000000 >= r->placement->repaired_s;
+        if ((cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)) || may_differ ||
+            cell.ts / 1000000 >= horizon_s)
+            continue;
+        rc = base_row_put_cell(&builder, &(struct base_cell){.column = cell.column,
+                                                             .flags = BASE_CELL_DEAD,
+                                                             .ts = cell.ts,
+                                                             .local_s = LONG_AGO_S,
+                                                             .path = cell.path});
+    }
+    if (rc == BASE_OK)
+        base_row_end(&builder);
+    return rc;
+}
+
+/* Appends to the group the deletions for `surplus`, the mutations that only this node has. */
+static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
+{
+    const int64_t horizon_s = r->fetch->request.gc_before_s;
+    struct base_reader in = base_reader(surplus);
+    struct base_mutation m;
+    struct base_buf row;
+    int rc = BASE_OK;
+    base_buf_init(&row, GROUP_MAX);
+    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+        struct base_slice ckey = {0}, encoded = m.static_row;
+        do {
+            base_buf_reset(&row);
+            rc = put_row_deletion(r, encoded, horizon_s, &row);
+            if (rc != BASE_OK || !row.len)
+                continue;
+            r->deletion_count++;
+            rc = ckey.len ? base_mutation_put_row(&r->group, m.table_id, m.pkey, ckey,
+                                                  base_buf_view(&row))
+                          : base_mutation_put(&r->group, m.table_id, m.pkey, BASE_DELETION_NONE,
+                                              base_buf_view(&row), NULL, 0, NULL, 0);
+        } while (rc == BASE_OK && m.row_count-- && base_mutation_row(&m.rows, &ckey, &encoded));
+    }
+    base_buf_fini(&row);
+    return rc;
+}
+
+/* Appends what the pages of the contacts selected by `self` lack of the merged page. */
+static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out, size_t *count)
+{
+    struct base_source *merged, *part;
+    int rc =
+        repli_merge_pages(f, self ? REPLI_PAGES_OWN : REPLI_PAGES_OTHERS, &f->end, &part, &f->err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = repl_page_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
+    if (rc == BASE_OK)
+        return repli_repair_difference(f->table->id, false, merged, part, out, count, &f->err);
+    part->ops->close(part);
+    return rc;
+}
+
+/* The fetch's `compare` function. */
+static int compare_pages(struct repli_fetch *f)
+{
+    struct repli_refetch *r = f->ctx;
+    struct base_buf surplus;
+    size_t surplus_count;
+    for (const struct repli_contact *c = f->contacts; c; c = c->next)
+        r->repl->stats.refetch_bytes += c->self ? 0 : c->page.len;
+    int rc = put_difference(f, true, &r->group, &r->lacking_count);
+    r->lacking_len = r->group.len;
+    if (rc != BASE_OK || !r->has_quorum || f->request.gc_before_s <= LONG_AGO_S + 1)
+        return rc;
+    base_buf_init(&surplus, GROUP_MAX);
+    rc = put_difference(f, false, &surplus, &surplus_count);
+    if (rc == BASE_OK && (rc = put_deletions(r, base_buf_view(&surplus))) != BASE_OK)
+        base_err_set(&f->err, rc, "compare the replicas' rows: %s", base_err_words(rc));
+    base_buf_fini(&surplus);
+    return rc;
+}
+
+/* Fetching pages. */
+
+static void fetch_page(struct repl *repl, struct repli_timer *timer);
+
+static void end_segment(struct repli_refetch *r)
+{
+    if (r->fenced_count < r->source_count) {
+        finish(r, BASE_OK);
+    } else if (!r->result.progress.gained) {
+        fail_unrecoverable(r, "every replica has lost the same data");
+    } else {
+        base_logf(r->repl->ports.log, BASE_LOG_WARN,
+                  "table %.*s.%.*s: tokens (%" PRId64 ", %" PRId64
+                  "] were corrupt on every replica "
+                  "and have been merged from what each could read; a row or a deletion that all of "
+                  "them lost cannot be restored",
+                  BASE_SLICE_ARG(r->table->keyspace), BASE_SLICE_ARG(r->table->name),
+                  r->result.progress.after, r->upto);
+        finish(r, BASE_OK);
+    }
+}
+
+static void end_page(struct repl_store_op *op)
+{
+    struct repli_refetch *r = op->ctx;
+    const struct repl_page_end *end = &r->fetch->end;
+    const uint64_t rate = r->repl->config.stream_bytes_s;
+    r->result.progress.gained |= r->lacking_count > 0;
+    if (op->rc != BASE_OK) {
+        r->result.err = op->err;
+        finish(r, op->rc);
+        return;
+    }
+    if (!end->more) {
+        end_segment(r);
+        return;
+    }
+    /* The partition at the end of the page may continue. */
+    r->result.progress.after = base_token_get(end->pkey.data) - 1;
+    base_buf_reset(&r->position);
+    r->pkey_len = end->pkey.len;
+    if (base_buf_put_slice(&r->position, end->pkey) != BASE_OK ||
+        base_buf_put_slice(&r->position, end->ckey) != BASE_OK)
+        finish(r, base_err_no_memory(&r->result.err, "refetch"));
+    else
+        schedule(r, rate ? r->fetch->page.len * r->source_count * UINT64_C(1000000000) / rate : 0,
+                 fetch_page);
+}
+
+/* Returns whether the page's deletions were the same in the previous fetch (invariant 3). */
+static bool confirm_deletions(struct repli_refetch *r)
+{
+    uint8_t digest[REPL_PAGE_DIGEST_LEN];
+    repl_page_digest(base_slice(r->group.data + r->lacking_len, r->group.len - r->lacking_len),
+                     digest);
+    bool same = memcmp(digest, r->suspected, sizeof digest) == 0;
+    memcpy(r->suspected, digest, sizeof digest);
+    return same;
+}
+
+static void write_page(struct repli_fetch *f)
+{
+    struct repli_refetch *r = f->ctx;
+    struct repl *repl = r->repl;
+    if (f->rc != BASE_OK) {
+        r->result.err = f->err;
+        finish(r, f->rc);
+        return;
+    }
+    if (r->deletion_count && !confirm_deletions(r)) {
+        schedule(r, repl->config.write_timeout_ns, fetch_page);
+        return;
+    }
+    r->write = (struct repl_store_op){
+        .kind = REPL_STORE_WRITE,
+        .done = end_page,
+        .group = base_buf_view(&r->group),
+        .mutation_count = r->lacking_count + r->deletion_count,
+        .durability = REPL_DURABLE_LOG,
+        .accepted_epoch = r->schema->epoch,
+        .is_streamed = true,
+        .salvage = true,
+        .timeout_ns = repl->config.range_timeout_ns,
+        .ctx = r,
+    };
+    if (r->group.len == 0 || repli_store_submit(repl, &r->write) == REPL_DONE)
+        end_page(&r->write);
+}
+
+/* Lists this node and the fenced sources first, which is how a fetch knows them. */
+static bool set_members(struct repli_refetch *r, struct repli_fetch *f)
+{
+    if (!repli_fetch_reserve_members(f, r->source_count + 1))
+        return false;
+    size_t unfenced = f->salvage_count = r->fenced_count + 1, fenced = 1;
+    f->members[0] = (uint16_t)repli_self(r->repl);
+    for (size_t i = 0; i < r->source_count; i++)
+        f->members[r->sources[i].is_fenced ? fenced++ : unfenced++] = r->sources[i].member;
+    f->member_count = f->required = (unsigned)r->source_count + 1;
+    return true;
+}
+
+static void fetch_page(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_refetch *r = BASE_CONTAINER(timer, struct repli_refetch, timer);
+    if (repl->draining || repl_epoch(repl) != r->schema->epoch) {
+        finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the ring or the schema changed"));
+        return;
+    }
+    struct repli_fetch *f = r->fetch ? r->fetch : (r->fetch = repli_fetch_get(repl));
+    if (!f || !set_members(r, f)) {
+        finish(r, base_err_no_memory(&r->result.err, "refetch"));
+        return;
+    }
+    base_buf_reset(&r->group);
+    r->lacking_len = r->lacking_count = r->deletion_count = 0;
+    f->table = r->table;
+    f->request = (struct repl_command){.cmd = BASE_READ_INIT, .limits = REPL_PAGE_LIMITS_NONE};
+    f->request.cmd.table_id = r->table_id;
+    f->request.cmd.token_after = r->result.progress.after;
+    f->request.cmd.token_upto = r->upto;
+    f->request.cmd.slices = base_slices_all;
+    /* An open Paxos round is completed by its acceptors. Waiting for it could deadlock, because its
+     * write may be refused until this range has healed. */
+    f->request.at_once = true;
+    f->request.cmd.now_s = repli_now_s(repl);
+    f->request.limits.bytes_max =
+        repl->config.page_size_bytes < PAGE_BYTES ? repl->config.page_size_bytes : PAGE_BYTES;
+    if (r->position.len) {
+        f->request.after_pkey = base_slice(r->position.data, r->pkey_len);
+        f->request.after_ckey =
+            base_slice(r->position.data + r->pkey_len, r->position.len - r->pkey_len);
+    }
+    f->repaired_s = r->placement->repaired_s;
+    f->deadline_ns = repli_now(repl) + repl->config.range_timeout_ns;
+    f->lane = REPL_LANE_BULK;
+    f->copies = false;
+    f->repair_bytes = 0;
+    f->choice = SIZE_MAX;
+    f->compare = compare_pages;
+    f->done = write_page;
+    f->ctx = r;
+    repli_fetch_start(f);
+}
+
+/* Choosing the sources. */
+
+static bool is_in_scope(const struct repli_refetch *r, uint16_t member, bool local)
+{
+    return !local || base_slice_equal(r->placement->state->members[member].dc, r->repl->config.dc);
+}
+
+/* Returns whether the unfenced sources form a quorum of all replicas, or with `local` of this data
+ * centre's. Where a quorum needs this node, all the others suffice: each has every such write. */
+static bool has_quorum(const struct repli_refetch *r, bool local)
+{
+    const struct ring_set *replicas = &r->range->read;
+    unsigned count = 0, unfenced = 0;
+    for (uint16_t i = 0; i < replicas->count; i++)
+        count += is_in_scope(r, replicas->members[i], local);
+    for (size_t i = 0; i < r->source_count; i++)
+        unfenced += !r->sources[i].is_fenced && is_in_scope(r, r->sources[i].member, local);
+    const bool is_replica =
+        ring_set_has(replicas, ring_member_find(r->placement->state, r->repl->config.host_id));
+    return unfenced > count / 2 || unfenced == count - is_replica;
+}
+
+/* Runs when every source has answered (invariant 1). */
+static void check_sources(struct repli_refetch *r)
+{
+    const struct ring_set *replicas = &r->range->read;
+    const bool is_replica =
+        ring_set_has(replicas, ring_member_find(r->placement->state, r->repl->config.host_id));
+    const size_t others = replicas->count - is_replica;
+    r->has_quorum = has_quorum(r, false) && has_quorum(r, true);
+    if (r->result.rc != BASE_OK)
+        finish(r, r->result.rc);
+    else if (others == 0)
+        fail_unrecoverable(r, "there is no other replica");
+    else if (r->source_count == others || (is_replica && r->has_quorum))
+        schedule(r, 0, fetch_page);
+    else
+        finish(r, base_err_set(&r->result.err, BASE_E_UNAVAILABLE,
+                               "only %zu of the %zu other replicas are alive and intact",
+                               r->source_count - r->fenced_count, others));
+}
+
+static void take_fences(struct repl *repl, struct repli_call *call, int rc,
+                        const struct base_message *reply)
+{
+    struct source *source = BASE_CONTAINER(call, struct source, call);
+    struct repli_refetch *r = source->refetch;
+    if (rc == BASE_OK && (reply->body.len != FENCES_REPLY_LEN ||
+                          (int64_t)base_get_le64(reply->body.data + 1) <= r->result.progress.after))
+        rc = BASE_E_CORRUPT;
+    if (rc == BASE_OK) {
+        const int64_t last = (int64_t)base_get_le64(reply->body.data + 1);
+        source->is_fenced = reply->body.data[0];
+        r->fenced_count += source->is_fenced;
+        r->upto = last < r->upto ? last : r->upto;
+    } else if (rc != BASE_E_VERSION) { /* An older program has no fences. */
+        r->result.rc = base_err_set(&r->result.err, rc, "ask node %.*s for its fences: %s",
+                                    BASE_SLICE_ARG(repli_name(repl, call->to)), base_err_words(rc));
+    }
+    if (--r->unanswered == 0)
+        check_sources(r);
+}
+
+static void ask_sources(struct repl *repl, struct repli_refetch *r)
+{
+    const struct ring_set *replicas = &r->range->read;
+    uint8_t body[FENCES_REQUEST_LEN];
+    memcpy(body, r->table_id.b, 16);
+    base_put_le64(body + 16, (uint64_t)(r->result.progress.after + 1));
+    for (uint16_t i = 0; i < replicas->count; i++) {
+        const struct repli_peer peer = repli_member_peer(repl, replicas->members[i]);
+        if (repli_is_self(repl, peer.host_id) || !repl_is_alive(repl, peer.host_id))
+            continue;
+        struct source *source = &r->sources[r->source_count++];
+        *source = (struct source){
+            .call = {.done = take_fences}, .refetch = r, .member = replicas->members[i]};
+        if (!repl_has(repl, REPL_FEATURE_FENCES))
+            continue;
+        r->unanswered++;
+        repli_call_start(repl, &source->call, peer, REPL_LANE_POINT, REPL_VERB_FENCES,
+                         base_slice(body, sizeof body), repl->config.read_timeout_ns);
+    }
+    if (r->unanswered == 0)
+        check_sources(r);
+}
+
+static void plan_segment(struct repl *repl, struct repli_refetch *r)
+{
+    r->schema = base_schema_acquire(repl->schema);
+    r->table = base_schema_table_by_id(r->schema, r->table_id);
+    if (!r->table) {
+        finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the table is not in the schema"));
+        return;
+    }
+    const struct ring_placement *placement =
+        repl_placement(repl, base_schema_keyspace(r->schema, r->table->keyspace));
+    if (placement) {
+        r->placement = ring_placement_acquire((struct ring_placement *)placement);
+        r->range = ring_placement_find(placement, r->result.progress.after + 1);
+        r->upto = r->range->upto < r->upto ? r->range->upto : r->upto;
+        r->sources = calloc(r->range->read.count + 1u, sizeof *r->sources);
+    }
+    if (!r->sources)
+        finish(r, base_err_no_memory(&r->result.err, "refetch"));
+    else if (!ring_set_has(&r->range->write, repli_self(repl)))
+        finish(r, BASE_OK);
+    else
+        ask_sources(repl, r);
+}
+
+struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid table_id,
+                                          struct repli_refetch_progress progress, int64_t upto,
+                                          void (*done)(struct repl *repl,
+                                                       const struct repli_refetch_result *result))
+{
+    BASE_ASSERT(progress.after < upto);
+    struct repli_refetch *r = calloc(1, sizeof *r);
+    if (!r)
+        return NULL;
+    r->repl = repl;
+    r->done = done;
+    r->table_id = table_id;
+    r->result.progress = progress;
+    r->upto = upto;
+    base_buf_init(&r->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
+    base_buf_init(&r->group, GROUP_MAX);
+    plan_segment(repl, r);
+    return r;
+}
+
+/* The other side of FENCES. It changes nothing, so a repeated request is harmless. */
+
+void repli_fences_handle(struct repl *repl, struct repl_inbound *in)
+{
+    const struct base_slice body = in->message.body;
+    struct base_uuid table_id;
+    if (body.len != FENCES_REQUEST_LEN) {
+        repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
+                            "the FENCES request is malformed");
+        return;
+    }
+    memcpy(table_id.b, body.data, 16);
+    const int64_t token = (int64_t)base_get_le64(body.data + 16);
+    int64_t fenced_upto = INT64_MIN, intact_upto = INT64_MAX;
+    bool is_fenced = false;
+    repli_fences_refresh(repl);
+    for (size_t i = 0; i < repl->fence_count; i++) {
+        const struct repl_fence *fence = &repl->fences[i].range;
+        if (!base_uuid_equal(fence->table_id, table_id) || fence->last < token)
+            continue;
+        is_fenced |= fence->first <= token;
+        if (fence->first <= token && fence->last > fenced_upto)
+            fenced_upto = fence->last;
+        if (fence->first > token && fence->first - 1 < intact_upto)
+            intact_upto = fence->first - 1;
+    }
+    uint8_t reply[FENCES_REPLY_LEN] = {is_fenced};
+    base_put_le64(reply + 1, (uint64_t)(is_fenced ? fenced_upto : intact_upto));
+    repli_reply(repl, in, base_slice(reply, sizeof reply));
+}

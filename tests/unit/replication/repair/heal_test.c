@@ -1,0 +1,447 @@
+/* Healing of corrupt replicas in the simulated cluster (decision 47). Hints and automatic repair are
+ * off, so nothing else can restore a row. */
+#include "tests/unit/replication/write/write_lib.h"
+
+#include "base/consistency.h"
+#include "base/health/degraded.h"
+#include "base/row/condition.h"
+#include "lsm/fence.h"
+#include "replication/replication.h"
+#include "tests/sim/cluster_corrupt.h"
+
+enum { ROWS = 300 };
+
+static char value[200];
+static bool is_wide; /* all rows are in one partition */
+
+static void tune(struct cluster_options *o)
+{
+    o->config.hinted_handoff_enabled = false;
+    o->config.repair_interval_ns = 0;
+    o->lsm.cache_size_max = 0;
+    /* Nothing is flushed early, so replicas with the same rows have the same blocks. */
+    o->lsm.memtable_size_max = o->lsm.commitlog_total_size = 16 << 20;
+}
+
+static void start(struct wt_options options)
+{
+    options.tune = tune;
+    memset(value, 'v', sizeof value - 1);
+    is_wide = false;
+    wt_init(&options);
+    wt_start_all();
+}
+
+static void put_rows(size_t coordinator, const char *v, int level)
+{
+    for (int i = 0; i < ROWS; i++)
+        ck_assert_msg(wt_put(coordinator, is_wide ? 0 : i, is_wide ? i : 1, v, level) == BASE_OK,
+                      "%s", wt_outcome.err.text);
+}
+
+static int count_rows(size_t node)
+{
+    int count = 0;
+    for (int i = 0; i < ROWS; i++)
+        count += wt_get(node, is_wide ? 0 : i, is_wide ? i : 1)[0] != 0;
+    return count;
+}
+
+/* Flips a bit so far into the data of the table's n-th SSTable, without the node noticing. */
+static void flip(size_t node, struct base_uuid table_id, unsigned n, unsigned percent)
+{
+    char path[CC_PATH_LEN];
+    const uint64_t size = cc_find_sstable(&w.nodes[node], table_id, n, path);
+    ck_assert(size && sim_fs_flip(w.nodes[node].fs, path, size * percent / 100, 3));
+}
+
+static void corrupt(size_t node, unsigned percent)
+{
+    flip(node, wt_table->id, 0, percent);
+    ck_assert(!cc_verify(&w.nodes[node]));
+}
+
+static void stop(size_t node)
+{
+    cluster_node_kill(&w.nodes[node], false);
+    wt_settle();
+}
+
+static void restart(size_t node)
+{
+    wt_start(node);
+    wt_settle();
+}
+
+static bool heals(void)
+{
+    return cluster_run_until(&w, cc_no_fences, NULL, 60 * CLUSTER_S);
+}
+
+static bool has_looked(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    return ((struct wt_look *)ctx)->done;
+}
+
+static void read_partition(struct wt_look *look, size_t coordinator, int k, int level)
+{
+    wt_look_begin(look, coordinator, k, level);
+    ck_assert(cluster_run_until(&w, has_looked, look, 60 * CLUSTER_S));
+    repl_read_close(w.nodes[coordinator].repl, &look->read);
+}
+
+static bool is_degraded(size_t node, enum base_degraded_state state)
+{
+    struct base_degraded report;
+    repl_get_degraded(w.nodes[node].repl, &report);
+    return base_degraded_has(report.states, state);
+}
+
+/* Reads every partition. Returns the number of reads that fail, and the last error in *err. */
+static int count_read_errors(size_t coordinator, int level, struct base_err *err)
+{
+    int errors = 0;
+    for (int k = 0; k < ROWS; k++) {
+        struct wt_look look;
+        read_partition(&look, coordinator, k, level);
+        ck_assert(look.rc != BASE_OK || look.value[0] == 'v');
+        errors += look.rc != BASE_OK;
+        if (look.rc != BASE_OK && err)
+            *err = look.read.outcome.err;
+    }
+    return errors;
+}
+
+START_TEST(reads_detect_and_do_not_fail)
+{
+    static const int levels[] = {BASE_CL_ONE, BASE_CL_QUORUM, BASE_CL_LOCAL_QUORUM, BASE_CL_ALL};
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    put_rows(0, value, BASE_CL_ALL);
+    flip(0, wt_table->id, 0, 50);
+    ck_assert_int_eq(count_read_errors(0, levels[_i], NULL), 0);
+    ck_assert(heals());
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_eq(wt_stats(0)->fences_healed, 1);
+    ck_assert_uint_lt(wt_stats(0)->refetch_bytes, ROWS * sizeof value);
+    ck_assert_int_eq(count_rows(0), ROWS);
+    wt_end();
+}
+END_TEST
+
+/* The rows are on nodes 0 and 1 only. Node 2 alone must not lift node 0's fence. */
+START_TEST(waits_for_a_quorum)
+{
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    stop(2);
+    put_rows(0, value, BASE_CL_QUORUM);
+    restart(2);
+    stop(1);
+    corrupt(0, 50);
+    ck_assert(!heals());
+    cluster_node_kill(&w.nodes[0], true);
+    restart(0);
+    ck_assert(!heals());
+    ck_assert_int_gt(count_read_errors(2, BASE_CL_QUORUM, NULL), 0);
+    ck_assert(is_degraded(0, BASE_DEGRADED_HEALING_BLOCKED));
+    restart(1);
+    ck_assert(heals());
+    cluster_run(&w, CLUSTER_S);
+    ck_assert(!is_degraded(0, BASE_DEGRADED_HEALING_BLOCKED));
+    ck_assert_int_eq(count_rows(0), ROWS);
+    wt_end();
+}
+END_TEST
+
+/* Nodes 0, 2 and 4 form one data centre. */
+START_TEST(needs_the_local_quorum_but_not_every_replica)
+{
+    start((struct wt_options){.nodes = 6, .rf = 3, .dcs = 2});
+    put_rows(0, value, BASE_CL_ALL);
+    stop(2);
+    corrupt(0, 50);
+    ck_assert(!heals());
+    stop(1);
+    restart(2);
+    ck_assert(heals());
+    ck_assert_int_eq(count_rows(0), ROWS);
+    wt_end();
+}
+END_TEST
+
+START_TEST(every_replica_is_corrupt)
+{
+    const unsigned rf = _i / 2 ? 2 : 3;
+    start((struct wt_options){.nodes = rf, .rf = rf});
+    is_wide = _i % 2;
+    put_rows(0, value, BASE_CL_ALL);
+    for (unsigned node = 0; node < rf; node++)
+        corrupt(node, 10 + 35 * node);
+    ck_assert(heals());
+    for (unsigned node = 0; node < rf; node++)
+        ck_assert_int_eq(count_rows(node), ROWS);
+    wt_end();
+}
+END_TEST
+
+/* With one replica, and with three that have lost the same block. */
+START_TEST(data_that_no_replica_has_stays_fenced)
+{
+    const unsigned rf = _i ? 3 : 1;
+    struct base_err err;
+    start((struct wt_options){.nodes = rf, .rf = rf});
+    put_rows(0, value, BASE_CL_ALL);
+    for (unsigned node = 0; node < rf; node++)
+        corrupt(node, 50);
+    ck_assert(!heals());
+    const int errors = count_read_errors(0, BASE_CL_ONE, &err);
+    ck_assert(errors > 0 && errors < ROWS / 2);
+    ck_assert_msg(err.code == BASE_E_CORRUPT && strstr(err.text, "scrub"), "%s", err.text);
+    wt_end();
+}
+END_TEST
+
+/* Node 0 loses tombstones that the others have purged, but keeps the rows that they deleted. */
+START_TEST(deleted_rows_do_not_return)
+{
+    char path[CC_PATH_LEN];
+    struct base_err err;
+    start((struct wt_options){.nodes = 3, .rf = 3, .gc_grace_s = 10, .tombstone_gc = "timeout"});
+    put_rows(0, value, BASE_CL_ALL);
+    ck_assert(cc_find_sstable(&w.nodes[0], wt_table->id, 0, path));
+    put_rows(0, NULL, BASE_CL_ALL);
+    ck_assert(cc_find_sstable(&w.nodes[0], wt_table->id, 1, path));
+    stop(0);
+    ck_ok(base_fs_remove(sim_fs_port(w.nodes[0].fs), path, &err), err);
+    cluster_run(&w, 30 * CLUSTER_S);
+    restart(0);
+    ck_assert(heals());
+    ck_assert_int_eq(count_rows(0), 0);
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_str_eq(wt_look(0, k, BASE_CL_ALL), "");
+    ck_assert_uint_eq(wt_stats(0)->read_repairs, 0);
+    wt_end();
+}
+END_TEST
+
+/* The other replicas never had the second row of each partition. */
+START_TEST(readable_rows_are_kept)
+{
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    put_rows(0, value, BASE_CL_ALL);
+    flip(0, wt_table->id, 0, 50);
+    stop(1);
+    stop(2);
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_int_eq(wt_put(0, k, 2, "only here", BASE_CL_ONE), BASE_OK);
+    wt_start(1);
+    restart(2);
+    ck_assert(!cc_verify(&w.nodes[0]));
+    ck_assert(heals());
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_str_eq(wt_get(0, k, 2), "only here");
+    wt_end();
+}
+END_TEST
+
+static void end_repair(struct repl_repair *repair)
+{
+    *(bool *)repair->ctx = true;
+}
+
+static bool is_set(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    return *(bool *)ctx;
+}
+
+static int repair(size_t node, bool full)
+{
+    bool over = false;
+    struct repl_repair r = {
+        .after = INT64_MIN, .upto = INT64_MAX, .full = full, .done = end_repair, .ctx = &over};
+    cluster_node_sync_clock(&w.nodes[node]);
+    repl_repair_start(w.nodes[node].repl, &r);
+    ck_assert(cluster_run_until(&w, is_set, &over, 600 * CLUSTER_S));
+    return r.outcome.rc;
+}
+
+START_TEST(repair_succeeds_only_without_fences)
+{
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    put_rows(0, value, BASE_CL_ALL);
+    flip(2, wt_table->id, 0, 20);
+    ck_assert_int_eq(repair(0, true), BASE_OK);
+    ck_assert(cc_verify(&w.nodes[2]));
+    ck_assert_int_eq(count_rows(2), ROWS);
+    wt_end();
+
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    put_rows(0, value, BASE_CL_ALL);
+    ck_assert_int_eq(repair(0, false), BASE_OK);
+    for (size_t node = 0; node < 3; node++)
+        corrupt(node, 70);
+    ck_assert_int_eq(repair(0, false), BASE_E_CORRUPT);
+    wt_end();
+}
+END_TEST
+
+START_TEST(corrupt_node_is_decommissioned)
+{
+    start((struct wt_options){.nodes = 4, .rf = 3});
+    put_rows(0, value, BASE_CL_ALL);
+    flip(3, wt_table->id, 0, 50);
+    wt_leave(3);
+    for (size_t node = 0; node < 3; node++)
+        ck_assert_int_eq(count_rows(node), ROWS);
+    wt_end();
+}
+END_TEST
+
+static void add(size_t coordinator, int level)
+{
+    struct wt_write write;
+    wt_write_init(&write, level);
+    wt_add_count(&write, coordinator, 0, 1, 1);
+    wt_begin(&write, coordinator);
+    ck_assert_msg(wt_finish(&write) == BASE_OK, "%s", wt_outcome.err.text);
+    wt_write_fini(&write);
+}
+
+/* Node 0 loses its shard, whose latest value only node 4 still has. */
+START_TEST(counter_shard_is_not_reused)
+{
+    start((struct wt_options){.nodes = 5, .rf = 5, .counters = true});
+    add(0, BASE_CL_ALL);
+    for (size_t node = 1; node < 4; node++)
+        stop(node);
+    for (int i = 0; i < 10; i++)
+        add(0, BASE_CL_TWO);
+    stop(4);
+    for (size_t node = 1; node < 4; node++)
+        restart(node);
+    flip(0, wt_table->id, 0, 50);
+    add(0, BASE_CL_QUORUM); /* Another replica has to lead. */
+    ck_assert(heals());
+    add(0, BASE_CL_QUORUM);
+    restart(4);
+    ck_assert_str_eq(wt_look(0, 0, BASE_CL_ALL), "13");
+    wt_end();
+}
+END_TEST
+
+START_TEST(corrupt_hints_do_not_stall_delivery)
+{
+    struct wt_options options = {.nodes = 3, .rf = 3};
+    memset(value, 'v', sizeof value - 1);
+    is_wide = false;
+    wt_init(&options);
+    wt_start_all();
+    stop(2);
+    put_rows(0, value, BASE_CL_QUORUM);
+    cluster_run(&w, 5 * CLUSTER_S);
+    flip(0, repl_hints_table_id, 0, 50);
+    restart(2);
+    cluster_run(&w, 120 * CLUSTER_S);
+    ck_assert(cc_verify(&w.nodes[0]));
+    ck_assert_int_gt(count_rows(2), ROWS / 2);
+    ck_assert_int_lt(count_rows(2), ROWS);
+    ck_assert_uint_eq(wt_stats(0)->hints_bytes, 0);
+    wt_end();
+}
+END_TEST
+
+/* Paxos. */
+
+static int insert_if_absent(size_t coordinator, int k, const char *v)
+{
+    struct wt_write write;
+    wt_write_init(&write, BASE_CL_QUORUM);
+    wt_add(&write, coordinator, k, 1, v, 0);
+    struct base_reader in = base_reader(base_buf_view(&write.mutations));
+    struct base_mutation m;
+    struct base_slice ckey, row;
+    ck_assert(base_mutation_decode(&in, &m) && base_mutation_row(&m.rows, &ckey, &row));
+    ck_assert_int_eq(base_buf_put_varint(&write.condition, 1), BASE_OK);
+    ck_assert_int_eq(base_condition_put_row(&write.condition, BASE_CONDITION_NOT_EXISTS, ckey),
+                     BASE_OK);
+    write.write.what.condition = base_buf_view(&write.condition);
+    wt_begin(&write, coordinator);
+    int rc = wt_finish(&write);
+    wt_write_fini(&write);
+    return rc;
+}
+
+static void lose_paxos_state(size_t node)
+{
+    char path[CC_PATH_LEN];
+    struct base_err err;
+    ck_assert(cc_find_sstable(&w.nodes[node], repl_paxos_table_id, 0, path));
+    cluster_node_kill(&w.nodes[node], false);
+    ck_ok(base_fs_remove(sim_fs_port(w.nodes[node].fs), path, &err), err);
+}
+
+/* Nodes 0 and 1 accept a value, and both stop before they write it. Node 0 forgets it. */
+START_TEST(acceptor_abstains_until_it_is_safe)
+{
+    struct wt_look look;
+    start((struct wt_options){.nodes = 3, .rf = 3, .guests = 1});
+    cluster_node_kill(&w.nodes[2], false);
+    ck_assert_int_eq(insert_if_absent(3, 7, "first"), BASE_OK);
+    cluster_node_kill(&w.nodes[3], true);
+    cluster_node_kill(&w.nodes[1], false);
+    ck_assert_str_eq(wt_get(0, 7, 1), "");
+    lose_paxos_state(0);
+    wt_start(0);
+    wt_start(2);
+    ck_assert(!heals());
+    ck_assert_int_eq(insert_if_absent(2, 7, "second"), BASE_E_TIMEOUT);
+    ck_assert(is_degraded(0, BASE_DEGRADED_PAXOS_ABSTAINING));
+    read_partition(&look, 2, 7, BASE_CL_SERIAL);
+    ck_assert_int_eq(look.rc, BASE_E_TIMEOUT);
+    restart(1);
+    ck_assert(heals());
+    stop(1);
+    ck_assert_int_eq(insert_if_absent(2, 7, "second"), BASE_E_CONDITION);
+    ck_assert_str_eq(wt_look(2, 7, BASE_CL_SERIAL), "first");
+    ck_assert_int_eq(insert_if_absent(2, 8, "third"), BASE_OK);
+    wt_end();
+}
+END_TEST
+
+/* The open round cannot be completed without the node that has lost its state. */
+START_TEST(acceptor_recovers_with_two_replicas)
+{
+    start((struct wt_options){.nodes = 2, .rf = 2, .guests = 1});
+    ck_assert_int_eq(insert_if_absent(2, 7, "first"), BASE_OK);
+    cluster_node_kill(&w.nodes[2], true);
+    cluster_node_kill(&w.nodes[1], false);
+    lose_paxos_state(0);
+    wt_start(0);
+    restart(1);
+    ck_assert(heals());
+    ck_assert_int_eq(insert_if_absent(0, 7, "second"), BASE_E_CONDITION);
+    wt_end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("heal");
+    TCase *tcase = tcase_create("heal");
+    tcase_add_loop_test(tcase, reads_detect_and_do_not_fail, 0, 4);
+    tcase_add_test(tcase, waits_for_a_quorum);
+    tcase_add_test(tcase, needs_the_local_quorum_but_not_every_replica);
+    tcase_add_loop_test(tcase, every_replica_is_corrupt, 0, 4);
+    tcase_add_loop_test(tcase, data_that_no_replica_has_stays_fenced, 0, 2);
+    tcase_add_test(tcase, deleted_rows_do_not_return);
+    tcase_add_test(tcase, readable_rows_are_kept);
+    tcase_add_test(tcase, repair_succeeds_only_without_fences);
+    tcase_add_test(tcase, corrupt_node_is_decommissioned);
+    tcase_add_test(tcase, counter_shard_is_not_reused);
+    tcase_add_test(tcase, corrupt_hints_do_not_stall_delivery);
+    tcase_add_test(tcase, acceptor_abstains_until_it_is_safe);
+    tcase_add_test(tcase, acceptor_recovers_with_two_replicas);
+    suite_add_tcase(suite, tcase);
+    return ck_main(suite);
+}
