@@ -1,4 +1,4 @@
-/* Healing of corrupt replicas in the simulated cluster (decision 47). Hints and automatic repair are
+/* Healing of corrupt replicas in the simulated cluster (decision 47). Hints and auto repair are
  * off, so nothing else can restore a row. */
 #include "tests/unit/replication/write/write_lib.h"
 
