@@ -11,6 +11,7 @@ libbase_la_SOURCES = \
 	base/checksum.c \
 	base/checksum.h \
 	base/clock.h \
+	base/timestamp/timestamp.h \
 	base/compress.c \
 	base/compress.h \
 	base/consistency.c \
@@ -46,6 +47,10 @@ libbase_la_SOURCES = \
 	base/row/multicell.h \
 	base/row/mutation.c \
 	base/row/mutation.h \
+	base/row/overwrite/apply.c \
+	base/row/overwrite/overwrite.h \
+	base/row/overwrite/shift.c \
+	base/row/overwrite/summary.c \
 	base/row/read.c \
 	base/row/read.h \
 	base/row/transaction.c \
@@ -99,7 +104,9 @@ libbase_la_SOURCES = \
 EXTRA_DIST += \
 	base/README.md \
 	base/gdb.py \
+	base/timestamp/README.md \
 	base/row/README.md \
+	base/row/overwrite/README.md \
 	base/schema/README.md \
 	base/type/README.md \
 	base/view/README.md

@@ -147,6 +147,7 @@ libnode_la_SOURCES = \
 	node/session/insert_if_absent.c \
 	node/session/on_cluster.c \
 	node/session/on_store.c \
+	node/session/overwrite.c \
 	node/session/pages.c \
 	node/session/pages.h \
 	node/session/read.c \

@@ -86,11 +86,6 @@ static inline bool base_mutation_is_truncated(const struct base_mutation *m,
 /* The least and the greatest timestamp in it; of nothing: INT64_MAX, BASE_TS_NONE. False:
  * damaged. */
 bool base_mutation_times(const struct base_mutation *m, int64_t *oldest, int64_t *newest);
-/* Appends the mutation with every timestamp above `floor_us`. Each is raised as little as keeps
- * their order, so the result does not reach into the future however far apart they were. A
- * timestamp stops at INT64_MAX. The arena holds temporary data. Returns CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int base_mutation_put_after(struct base_buf *out, const struct base_mutation *m,
-                                      int64_t floor_us, struct base_arena *arena);
 
 /* Append one mutation that does what all of these do, of the same partition. The arena is for the
  * time of the call. CORRUPT, NOMEM, LIMIT. */
@@ -112,6 +107,8 @@ struct base_write {
     bool local_serial;
     /* several partitions: in the end all of them have it (batchlog), else each by itself */
     bool logged;
+    /* A copy of existing data: a transactional table stores its timestamps unchanged. */
+    bool keeps_timestamps;
 };
 
 #endif

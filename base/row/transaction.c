@@ -31,3 +31,9 @@ size_t base_transaction_unique(struct base_transaction_partition *all, size_t co
             all[kept++] = all[i];
     return kept;
 }
+
+bool base_transaction_contains(const struct base_transaction_partition *all, size_t count,
+                               struct base_transaction_partition partition)
+{
+    return count && bsearch(&partition, all, count, sizeof *all, by_partition);
+}

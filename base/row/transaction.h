@@ -31,9 +31,13 @@ struct base_transaction {
     /* all that are read or may be written; each once */
     const struct base_transaction_partition *partitions;
     size_t partition_count;
-    /* Sets `mutations`: encoded, with their timestamps, at most one for each partition (they may be
-     * made later by who writes them, for what is read was written before). None: nothing is
-     * written. May not wait. */
+    /* Mutations that name every row and range that `decide` may write, at most one for each
+     * partition. Their cells and timestamps are ignored. Replicas report the stored timestamps for
+     * these; a partition that is missing here is written above its Paxos ballot instead. */
+    struct base_slice footprint;
+    bool keeps_timestamps; /* as in struct base_write */
+    /* Sets `mutations`: encoded, at most one for each partition. They get their final timestamps
+     * afterwards (base/row/overwrite/overwrite.h). None: nothing is written. May not wait. */
     int (*decide)(struct base_transaction *t, struct base_err *err);
     void *ctx;
     struct base_slice mutations;
@@ -44,5 +48,8 @@ struct base_transaction {
 void base_transaction_close_rows(struct base_transaction *t);
 /* For `partitions`: sorted, each once; how many are left. */
 size_t base_transaction_unique(struct base_transaction_partition *all, size_t count);
+/* Returns true if the result of base_transaction_unique contains the partition. */
+bool base_transaction_contains(const struct base_transaction_partition *all, size_t count,
+                               struct base_transaction_partition partition);
 
 #endif

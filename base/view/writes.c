@@ -6,6 +6,7 @@
  * partition. */
 #include "base/checksum.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/row/read.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
@@ -122,43 +123,23 @@ static int take_apart(struct base_slice mutations, struct written *out)
 
 /* What is to be read. */
 
-static int compare_ranges(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct base_range *)a)->lo,
-                              ((const struct base_range *)b)->lo);
-}
-
 static int find_slices(struct base_arena *arena, struct base_slice mutations,
                        struct base_slices *out)
 {
-    struct written w = {0};
-    size_t count = 0, n = 0;
-    base_arena_init(&w.arena);
-    int rc = take_apart(mutations, &w);
-    struct base_range *ranges =
-        rc == BASE_OK ? base_arena_alloc(arena, (w.row_count + w.range_count + 1) * sizeof *ranges)
-                      : NULL;
-    if (rc == BASE_OK && !ranges)
-        rc = BASE_E_NOMEM;
-    if (rc == BASE_OK) {
-        for (size_t i = 0; i < w.row_count; i++)
-            ranges[count++] = (struct base_range){w.rows[i].ckey, w.rows[i].ckey};
-        for (size_t i = 0; i < w.range_count; i++)
-            ranges[count++] = (struct base_range){w.ranges[i].lo, w.ranges[i].hi};
-        if (count > 1)
-            qsort(ranges, count, sizeof *ranges, compare_ranges);
-        for (size_t i = 0; i < count; i++)
-            if (n && base_slice_compare(ranges[i].lo, ranges[n - 1].hi) <= 0) {
-                if (base_slice_compare(ranges[i].hi, ranges[n - 1].hi) > 0)
-                    ranges[n - 1].hi = ranges[i].hi;
-            } else {
-                ranges[n++] = ranges[i];
-            }
-        *out =
-            base_deletion_is_none(w.deletion) ? (struct base_slices){ranges, n} : base_slices_all;
-    }
-    base_arena_fini(&w.arena);
-    return rc;
+    struct base_reader in = base_reader(mutations);
+    struct base_mutation m;
+    size_t count = 0;
+    for (; base_reader_left(&in); count++)
+        if (!base_mutation_decode(&in, &m))
+            return BASE_E_CORRUPT;
+    struct base_mutation *all = base_arena_alloc(arena, (count + 1) * sizeof *all);
+    if (!all)
+        return BASE_E_NOMEM;
+    in = base_reader(mutations);
+    for (size_t i = 0; i < count; i++)
+        if (!base_mutation_decode(&in, &all[i]))
+            return BASE_E_CORRUPT;
+    return base_overwrite_find_slices(all, count, arena, out);
 }
 
 int base_view_prepare_read(struct base_arena *arena, const struct base_view_partition *partition,

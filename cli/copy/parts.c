@@ -51,7 +51,8 @@ static int flush(struct cli_copy_worker *w, struct base_err *err)
     const struct cli_table_copy *copy = w->copy;
     const struct base_write what = {.mutations = base_buf_view(&w->mutations),
                                     .mutation_count = w->count,
-                                    .consistency = copy->consistency};
+                                    .consistency = copy->consistency,
+                                    .keeps_timestamps = true};
     if (w->count == 0)
         return BASE_OK;
     int rc = node_write(w->to, copy->target, &what, NULL, err);

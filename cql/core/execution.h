@@ -95,11 +95,7 @@ struct cql_write {
  * `ready`; `decide` is called from the thread that called, or from the one that calls `ready`. */
 struct cql_transaction {
     struct base_transaction what;
-    bool local_serial; /* replicas of our own data centre decide */
-    /* For who asks whether it may: of each partition that may be written a mutation without
-     * changes. */
-    struct base_slice written;
-    size_t written_count;
+    size_t written_count; /* of the mutations in what.footprint, for permission checks */
     void (*ready)(struct cql_transaction *transaction);
     /* After DONE: */
     int rc; /* what `decide` answered, if that was an error */

@@ -422,16 +422,11 @@ static int row_deletion(struct cqli_update *u, struct base_slice *out)
     return BASE_OK;
 }
 
-/* DELETE without columns. */
-static int build_deletion(struct cqli_update *u, struct cqli_mutations *all,
-                          struct cqli_partition *to)
+static int delete_slices(struct cqli_update *u, struct cqli_mutations *all,
+                         struct cqli_partition *to)
 {
     static const uint8_t first[] = {BASE_KEY_BEFORE}, last[] = {BASE_KEY_AFTER};
-    struct base_deletion deletion = {u->deleted_ts, u->now_s};
-    if (!u->m->has_row || u->m->table->clustering_count == 0) {
-        to->deletion = base_deletion_max(to->deletion, deletion);
-        return BASE_OK;
-    }
+    const struct base_deletion deletion = {u->deleted_ts, u->now_s};
     for (size_t i = 0; i < u->target.slices.count; i++) {
         const struct base_range *range = &u->target.slices.ranges[i];
         struct base_slice row;
@@ -447,6 +442,16 @@ static int build_deletion(struct cqli_update *u, struct cqli_mutations *all,
         if (rc != BASE_OK)
             return rc;
     }
+    return BASE_OK;
+}
+
+/* DELETE without columns. */
+static int build_deletion(struct cqli_update *u, struct cqli_mutations *all,
+                          struct cqli_partition *to)
+{
+    if (u->m->has_row && u->m->table->clustering_count)
+        return delete_slices(u, all, to);
+    to->deletion = base_deletion_max(to->deletion, (struct base_deletion){u->deleted_ts, u->now_s});
     return BASE_OK;
 }
 
@@ -485,5 +490,21 @@ int cqli_update_build(struct cqli_update *u, struct cqli_mutations *all)
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++)
         rc = build_partition(u, all, i);
+    return rc;
+}
+
+int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *all)
+{
+    const struct cqli_modify *m = u->m;
+    const bool deletes_rows = m->kind == CQL_DELETE && m->operation_count == 0;
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++) {
+        struct cqli_partition *to;
+        rc = cqli_mutations_partition(all, m->table, u->target.pkeys[i], &to);
+        if (rc == BASE_OK && deletes_rows)
+            rc = build_deletion(u, all, to);
+        else if (rc == BASE_OK && m->has_row)
+            rc = delete_slices(u, all, to);
+    }
     return rc;
 }

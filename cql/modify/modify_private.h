@@ -219,6 +219,9 @@ BASE_MUST int cqli_update_begin(struct cqli_run *run, const struct cqli_item *it
                                 struct cqli_update *u);
 /* Its changes. */
 BASE_MUST int cqli_update_build(struct cqli_update *u, struct cqli_mutations *all);
+/* Adds deletions that name the rows and ranges which the statement would write, without evaluating
+ * its values (base_transaction.footprint). */
+BASE_MUST int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *all);
 /* Its conditions, on static columns or on the others; none: to->count is 0. */
 BASE_MUST int cqli_update_conditions(struct cqli_update *u, bool statics, struct cqli_judged *to);
 /* INSERT JSON: the values of the keys (by place in the primary key) and of the operations. */

@@ -169,21 +169,10 @@ static int gather_conditions(struct cqli_run *run)
     return BASE_OK;
 }
 
-/* Only which partitions it is about. */
-static int name_partitions(struct cqli_run *run)
-{
-    const struct cqli_update *u = &run->update;
-    struct cqli_partition *partition;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && !u->target.nothing && i < u->target.pkey_count; i++)
-        rc = cqli_mutations_partition(&run->mutations, u->m->table, u->target.pkeys[i], &partition);
-    return rc;
-}
-
 static int gather_item(struct cqli_run *run)
 {
     if (run->looks)
-        return name_partitions(run);
+        return cqli_update_build_footprint(&run->update, &run->mutations);
     int rc = run->update.m->if_kind == CQLI_IF_NONE ? BASE_OK : gather_conditions(run);
     if (rc != BASE_OK)
         return rc;

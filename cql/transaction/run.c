@@ -5,7 +5,6 @@
  *  1. Which partitions it is about does not depend on what is read: their keys come from the
  *     statement and its values alone, and are evaluated once.
  *  2. After PENDING the end comes by cqli_exec_finish, once; until then nothing is freed. */
-#include "base/consistency.h"
 #include "base/row/mutation.h"
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
@@ -121,11 +120,10 @@ static enum cql_answer carry_out(struct cqli_transaction_run *run)
     struct cql_ports *ports = run->exec->ports;
     run->port.what.reads = run->inner.reads;
     run->port.what.read_count = run->inner.read_count;
-    run->port.written = run->inner.mutations;
+    run->port.what.footprint = run->inner.mutations;
     run->port.written_count = run->inner.mutation_count;
     run->port.what.decide = cqli_transaction_decide;
     run->port.what.ctx = run;
-    run->port.local_serial = run->exec->serial_consistency == BASE_CL_LOCAL_SERIAL;
     run->port.ready = ready;
     run->port.ctx = run;
     base_arena_init(&run->arena);

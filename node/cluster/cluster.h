@@ -196,7 +196,6 @@ struct nodei_change {
  * start returns. */
 struct nodei_transaction {
     struct base_transaction *what;
-    bool local_serial; /* replicas of our own data centre decide */
     void (*done)(struct nodei_transaction *transaction);
     struct repl_outcome outcome;
     struct repl_transaction repl;

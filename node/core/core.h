@@ -128,7 +128,7 @@ int nodei_settings_each(const struct nodei_settings *settings,
 /* What all processes that share the directory see (node/share/README.md). */
 struct nodei_bulletin {
     _Atomic int64_t last_us;       /* the latest write timestamp that was given out */
-    _Atomic int64_t limit_us;      /* on disk: none at or past it was given out by this run */
+    _Atomic int64_t limit_us;      /* recorded: none at or past it was given out */
     _Atomic uint64_t schema_epoch; /* the owner's, or NODEI_EPOCH_UNKNOWN: it gave up */
     _Atomic uint64_t generation;   /* the owner's: which start of the node it was */
 };
@@ -143,10 +143,14 @@ struct nodei_elsewhere {
 
 struct nodei_timestamps {
     atomic_bool renewal_posted;
-    pthread_mutex_t mutex; /* one renewal at a time */
+    pthread_mutex_t mutex;                /* over a renewal of the short limit */
+    pthread_mutex_t durable_mutex;        /* over one of the durable limit; taken after `mutex` */
+    _Atomic int64_t short_us, durable_us; /* as recorded (base/timestamp/timestamp.h) */
+    uint64_t boot;                        /* a hash of the kernel's boot id; 0: unknown */
     struct base_job renewal;
 };
-/* Reads the floor. The clock, catalog and executor of the node are there. */
+/* Reads the limits and waits until the clock has passed them (base/timestamp/timestamp.h). The
+ * clock, catalog and executor of the node must be open. */
 BASE_MUST int nodei_timestamps_open(struct node *node, struct base_err *err);
 /* Writes the exact floor, so that the next start need not skip ahead. */
 void nodei_timestamps_close(struct node *node);

@@ -1,48 +1,98 @@
-/* Write timestamps: microseconds, strictly increasing per node, also when the clock goes back
- * across a restart.
- *
- * The catalog holds a limit: no timestamp at or past it was given out. It is moved ahead in steps
- * of RESERVE_US, at half of the step by a background job, so that under load nobody waits for it;
- * only the first timestamp after a start or a pause longer than the step writes it on the caller's
- * thread. A clean close writes the exact end; after a crash the next run begins up to RESERVE_US
- * ahead of the clock and lets it catch up.
+/* Stores the limits of server-assigned write timestamps (base/timestamp/timestamp.h). The durable
+ * limit is in the catalog, and a background job renews it early, so only the first timestamp after
+ * a start or a long pause waits for a sync. The short limit is in a file of its own.
  *
  * Invariants:
- *  1. A timestamp is returned only when a limit greater than it is on disk (if the disk refuses:
- *     after that was logged; writes will be refused by the store for the same cause).
- *  2. last_us only grows. */
+ *  1. A timestamp is returned only when both limits are greater (if the disk refuses: after that
+ *     was logged; writes will be refused by the store for the same cause).
+ *  2. The short limit is written before the durable limit that is derived from it.
+ *  3. last_us only grows. */
+#include "base/timestamp/timestamp.h"
+#include "base/checksum.h"
+#include "base/fs.h"
 #include "base/log.h"
 #include "cql/exec.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/os/os.h"
 
-#include <math.h>
+#include <errno.h>
+#include <stdio.h>
+#include <time.h>
 
-#define RESERVE_US (10 * 1000000LL)
 #define FLOOR_NAME "timestamp_floor_us"
+#define SHORT_LIMIT_LEN 16 /* le64 limit, le64 checksum (docs/formats/data_directory.md) */
 
-/* Make the limit cover `ts`. Under no lock but our own. */
-static void renew(struct node *node, int64_t ts)
+static void make_short_limit_path(const struct node *node, char out[NODEI_PATH_LEN_MAX])
+{
+    snprintf(out, NODEI_PATH_LEN_MAX, "%s/catalog/timestamp", node->dir);
+}
+
+/* The checksum includes the boot id, so a limit from an earlier boot counts as corrupt. */
+static void encode_short_limit(const struct node *node, int64_t limit_us,
+                               uint8_t out[SHORT_LIMIT_LEN])
+{
+    base_put_le64(out, (uint64_t)limit_us);
+    base_put_le64(out + 8, node->timestamps.boot);
+    base_put_le64(out + 8, base_checksum(out, SHORT_LIMIT_LEN));
+}
+
+/* On failure the file is removed, and the next start relies on the durable limit. */
+static void write_short_limit(struct node *node, int64_t limit_us)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    uint8_t bytes[SHORT_LIMIT_LEN];
+    struct base_err err = {0};
+    struct base_file *file = NULL;
+    make_short_limit_path(node, path);
+    encode_short_limit(node, limit_us, bytes);
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, &err);
+    if (rc == BASE_OK)
+        rc = base_file_write(file, 0, bytes, sizeof bytes, &err);
+    base_file_close(file);
+    if (rc != BASE_OK)
+        (void)base_fs_remove(node->fs, path, &err);
+    atomic_store(&node->timestamps.short_us, limit_us);
+}
+
+/* Returns false if there is no valid short limit. */
+static bool read_short_limit(struct node *node, int64_t *limit_us)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    uint8_t bytes[SHORT_LIMIT_LEN] = {0}, expected[SHORT_LIMIT_LEN];
+    struct base_err err = {0};
+    struct base_file *file = NULL;
+    size_t len = 0;
+    make_short_limit_path(node, path);
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &file, &err);
+    if (rc == BASE_OK)
+        rc = base_file_read(file, 0, bytes, sizeof bytes, &len, &err);
+    base_file_close(file);
+    *limit_us = (int64_t)base_get_le64(bytes);
+    encode_short_limit(node, *limit_us, expected);
+    return rc == BASE_OK && len == sizeof bytes && node->timestamps.boot &&
+           memcmp(bytes, expected, sizeof bytes) == 0 && *limit_us < INT64_MAX / 2;
+}
+
+static void renew_durable_limit(struct node *node)
 {
     struct nodei_timestamps *t = &node->timestamps;
-    struct nodei_bulletin *b = node->bulletin;
     struct base_err err = {0};
-    pthread_mutex_lock(&t->mutex);
-    if (ts >= atomic_load(&b->limit_us) - RESERVE_US / 2) {
-        int64_t limit = ts + RESERVE_US;
-        if (cat_local_put_i64(node->catalog, FLOOR_NAME, limit, &err) != BASE_OK)
-            base_logf(node->log, BASE_LOG_WARN,
-                      "timestamps may repeat if this process crashes and the clock goes back: %s",
-                      err.text);
-        atomic_store(&b->limit_us, limit);
-    }
-    pthread_mutex_unlock(&t->mutex);
+    pthread_mutex_lock(&t->durable_mutex);
+    const int64_t before = atomic_load(&t->durable_us);
+    const int64_t limit = base_timestamp_reserve_durable(atomic_load(&t->short_us), before);
+    if (limit != before && cat_local_put_i64(node->catalog, FLOOR_NAME, limit, &err) != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN,
+                  "timestamps may repeat if this machine crashes and the clock goes back: %s",
+                  err.text);
+    atomic_store(&t->durable_us, limit);
+    pthread_mutex_unlock(&t->durable_mutex);
 }
 
 static enum base_step renewal_step(struct base_job *job)
 {
     struct node *node = BASE_CONTAINER(job, struct node, timestamps.renewal);
-    renew(node, atomic_load(&node->bulletin->last_us));
+    renew_durable_limit(node);
     atomic_store(&node->timestamps.renewal_posted, false);
     return BASE_STEP_DONE;
 }
@@ -53,31 +103,72 @@ static void renewal_cancelled(struct base_job *job)
     atomic_store(&node->timestamps.renewal_posted, false);
 }
 
-int nodei_timestamps_open(struct node *node, struct base_err *err)
+void nodei_timestamps_renew(struct node *node)
 {
     struct nodei_timestamps *t = &node->timestamps;
-    int64_t floor_us = 0;
-    bool floor = !node->temporary && !node->guest;
-    if (floor) {
-        int rc = cat_local_get_i64(node->catalog, FLOOR_NAME, &floor_us, err);
-        if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
-            return base_err_wrap(err, rc, "timestamp floor");
-        base_err_clear(err);
+    struct nodei_bulletin *b = node->bulletin;
+    pthread_mutex_lock(&t->mutex);
+    const int64_t last = atomic_load(&b->last_us);
+    if (last >= atomic_load(&b->limit_us)) {
+        const int64_t limit = base_timestamp_reserve_short(last);
+        const int64_t durable = atomic_load(&t->durable_us);
+        write_short_limit(node, limit);
+        if (limit > durable)
+            renew_durable_limit(node);
+        else if (base_timestamp_reserve_durable(limit, durable) != durable &&
+                 !atomic_exchange(&t->renewal_posted, true))
+            base_executor_post(node->executor, &t->renewal);
+        atomic_store(&b->limit_us, limit);
     }
-    int64_t ahead_s = (floor_us - base_clock_wall(node->clock).us) / 1000000;
-    if (ahead_s > 60)
+    pthread_mutex_unlock(&t->mutex);
+}
+
+/* Continues after the timestamps of the previous run. */
+static void resume(struct node *node, struct base_timestamp_limits limits)
+{
+    const int64_t wall_us = base_clock_wall(node->clock).us;
+    const struct base_timestamp_start start = base_timestamp_resume(limits, wall_us);
+    struct timespec left = {(time_t)(start.wait_us / 1000000),
+                            (long)(start.wait_us % 1000000 * 1000)};
+    if (start.wait_us > BASE_TIMESTAMP_SHORT_US)
+        base_logf(node->log, BASE_LOG_INFO,
+                  "waiting %lld ms for the clock to pass the timestamps that the previous run "
+                  "reserved",
+                  (long long)(start.wait_us / 1000));
+    else if (start.last_us > wall_us + 1000000)
         base_logf(node->log, BASE_LOG_WARN,
                   "write timestamps go on %lld s ahead of the clock: it was ahead when this node "
                   "ran before",
-                  (long long)ahead_s);
+                  (long long)((start.last_us - wall_us) / 1000000));
+    while (start.wait_us && nanosleep(&left, &left) != 0 && errno == EINTR)
+        continue;
+    if (atomic_load(&node->bulletin->last_us) < start.last_us)
+        atomic_store(&node->bulletin->last_us, start.last_us);
+}
+
+int nodei_timestamps_open(struct node *node, struct base_err *err)
+{
+    struct nodei_timestamps *t = &node->timestamps;
+    struct base_timestamp_limits limits = {0};
+    const bool is_stored = !node->temporary && !node->guest;
+    if (is_stored) {
+        char boot_id[NODEI_BOOT_ID_SIZE];
+        int rc = cat_local_get_i64(node->catalog, FLOOR_NAME, &limits.durable_us, err);
+        if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
+            return base_err_wrap(err, rc, "timestamp floor");
+        base_err_clear(err);
+        t->boot = nodei_read_boot_id(boot_id) ? base_checksum(boot_id, strlen(boot_id)) : 0;
+        limits.has_short = read_short_limit(node, &limits.short_us);
+    }
     pthread_mutex_init(&t->mutex, NULL);
+    pthread_mutex_init(&t->durable_mutex, NULL);
+    atomic_init(&t->short_us, 0);
+    atomic_init(&t->durable_us, limits.durable_us);
     /* Processes that outlived the last owner know exactly how far it was; if they knew that one. */
-    int64_t known_us = atomic_load(&node->bulletin->last_us);
-    bool knows = atomic_load(&node->bulletin->generation) + 1 == node->identity.generation;
-    if (!knows && known_us < floor_us)
-        atomic_store(&node->bulletin->last_us, floor_us);
+    if (atomic_load(&node->bulletin->generation) + 1 != node->identity.generation)
+        resume(node, limits);
     atomic_store(&node->bulletin->generation, node->identity.generation);
-    atomic_store(&node->bulletin->limit_us, floor ? floor_us : INT64_MAX);
+    atomic_store(&node->bulletin->limit_us, is_stored ? 0 : INT64_MAX);
     atomic_init(&t->renewal_posted, false);
     t->renewal = (struct base_job){.step = renewal_step,
                                    .cancelled = renewal_cancelled,
@@ -91,46 +182,41 @@ void nodei_timestamps_close(struct node *node)
     struct nodei_timestamps *t = &node->timestamps;
     struct nodei_bulletin *b = node->bulletin;
     struct base_err err = {0};
-    int64_t limit = atomic_load(&b->limit_us), next = atomic_load(&b->last_us) + 1;
     BASE_ASSERT(!atomic_load(&t->renewal_posted));
-    if (limit != INT64_MAX && next < limit &&
-        cat_local_put_i64(node->catalog, FLOOR_NAME, next, &err) != BASE_OK)
-        base_logf(node->log, BASE_LOG_WARN,
-                  "the next start will skip some seconds of timestamps: %s", err.text);
+    if (atomic_load(&t->short_us) != 0) {
+        atomic_store(&b->limit_us, 0); /* other processes must ask the next owner */
+        const int64_t next = atomic_load(&b->last_us) + 1;
+        if (cat_local_put_i64(node->catalog, FLOOR_NAME, next, &err) == BASE_OK)
+            write_short_limit(node, next);
+        else
+            base_logf(node->log, BASE_LOG_WARN,
+                      "the next start may wait some seconds for reserved timestamps: %s", err.text);
+    }
     pthread_mutex_destroy(&t->mutex);
+    pthread_mutex_destroy(&t->durable_mutex);
 }
 
-/* At once, or in time: whoever owns the directory does it. */
-static void move_limit(struct node *node, int64_t ts, bool now)
+/* The process that owns the directory moves the limit. */
+static void move_limit(struct node *node)
 {
-    struct nodei_timestamps *t = &node->timestamps;
-    pthread_rwlock_rdlock(&node->owner_lock);
+    /* This fails if the thread holds the write lock, because it is taking the directory over. */
+    const bool is_locked = pthread_rwlock_rdlock(&node->owner_lock) == 0;
     const struct nodei_elsewhere *elsewhere = atomic_load(&node->elsewhere);
-    if (!elsewhere && now)
-        renew(node, ts);
-    else if (!elsewhere && !atomic_exchange(&t->renewal_posted, true))
-        base_executor_post(node->executor, &t->renewal);
-    pthread_rwlock_unlock(&node->owner_lock);
-    if (elsewhere && now)
+    if (!elsewhere)
+        nodei_timestamps_renew(node);
+    if (is_locked)
+        pthread_rwlock_unlock(&node->owner_lock);
+    if (elsewhere)
         elsewhere->renew_timestamps(node);
 }
 
 int64_t node_timestamp(struct node *node)
 {
     struct nodei_bulletin *b = node->bulletin;
-    int64_t wall = base_clock_wall(node->clock).us, last = atomic_load(&b->last_us), next;
-    do {
-        next = wall > last ? wall : last + 1;
-    } while (!atomic_compare_exchange_weak(&b->last_us, &last, next));
-    int64_t limit = atomic_load(&b->limit_us);
-    if (BASE_UNLIKELY(next >= limit - RESERVE_US / 2))
-        move_limit(node, next, next >= limit);
+    const int64_t next = base_timestamp_next(&b->last_us, base_clock_wall(node->clock).us);
+    if (BASE_UNLIKELY(next >= atomic_load(&b->limit_us)))
+        move_limit(node);
     return next;
-}
-
-void nodei_timestamps_renew(struct node *node)
-{
-    renew(node, atomic_load(&node->bulletin->last_us));
 }
 
 int node_timestamp_check(struct node *node, const struct base_table *table, int64_t ts_us,

@@ -29,15 +29,16 @@ struct owner {
 };
 
 /* Which kernel we run on: processes of others see our files maybe, and our locks maybe not. */
-static void read_kernel(char out[40])
+bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE])
 {
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
     ssize_t n = fd >= 0 ? read(fd, out, 36) : 0;
     out[n > 0 ? n : 0] = 0;
     if (n <= 0)
-        snprintf(out, 40, "unknown");
+        snprintf(out, NODEI_BOOT_ID_SIZE, "unknown");
     if (fd >= 0)
         close(fd);
+    return n > 0;
 }
 
 static struct owner read_owner(int fd)
@@ -53,7 +54,7 @@ static struct owner read_owner(int fd)
 static int write_owner(int fd, unsigned long long beat)
 {
     char text[96], kernel[40];
-    read_kernel(kernel);
+    (void)nodei_read_boot_id(kernel);
     int len = snprintf(text, sizeof text, "%ld\n%s\n%llu\n", (long)getpid(), kernel, beat);
     return pwrite(fd, text, (size_t)len, 0) == len && ftruncate(fd, len) == 0 ? 0 : -1;
 }
@@ -61,7 +62,7 @@ static int write_owner(int fd, unsigned long long beat)
 static bool is_elsewhere(const struct owner *owner)
 {
     char kernel[40];
-    read_kernel(kernel);
+    (void)nodei_read_boot_id(kernel);
     return owner->kernel[0] && strcmp(owner->kernel, kernel) != 0;
 }
 

@@ -82,6 +82,9 @@ bool nodei_dirlock_beat(int fd);
 #define NODEI_BEATS_MISSED 4
 void nodei_dirlock_release(int fd); /* the owner's */
 void nodei_dirlock_forget(int fd);  /* a forked child's copy: the owner keeps the lock */
+/* Writes the text that identifies this boot of the kernel, or "unknown" and returns false. */
+#define NODEI_BOOT_ID_SIZE 40
+bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE]);
 
 /* Opens a file for reading and writing like open(2) with O_CREAT, O_CLOEXEC and `flags`. A new file
  * has mode 0600 plus the read and write permissions that its directory gives to group and others.

@@ -188,7 +188,7 @@ static enum cql_answer loop_transact(struct cql_ports *ports, struct cql_transac
     struct nodei_client *client = client_of(ports);
     const struct base_transaction *what = &transaction->what;
     transaction->rc = client->node->cluster->guard->may_write(
-        client, transaction->written, transaction->written_count, &transaction->err);
+        client, transaction->what.footprint, transaction->written_count, &transaction->err);
     for (size_t i = 0; transaction->rc == BASE_OK && i < what->read_count; i++)
         transaction->rc =
             client->node->cluster->guard->may_read(client, what->reads[i].table, &transaction->err);
@@ -199,9 +199,7 @@ static enum cql_answer loop_transact(struct cql_ports *ports, struct cql_transac
         transaction->rc = base_err_no_memory(&transaction->err, "a transaction");
         return CQL_DONE;
     }
-    *t = (struct loop_transaction){.inner = {.what = &transaction->what,
-                                             .local_serial = transaction->local_serial,
-                                             .done = transaction_done},
+    *t = (struct loop_transaction){.inner = {.what = &transaction->what, .done = transaction_done},
                                    .client = client,
                                    .transaction = transaction,
                                    .in_call = true};

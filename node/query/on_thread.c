@@ -157,7 +157,7 @@ static enum cql_answer session_write(struct cql_ports *ports, struct cql_write *
 
 static enum cql_answer session_transact(struct cql_ports *ports, struct cql_transaction *t)
 {
-    t->rc = nodei_transact(session_of(ports), &t->what, t->local_serial, &t->err);
+    t->rc = nodei_transact(session_of(ports), &t->what, &t->err);
     return CQL_DONE;
 }
 

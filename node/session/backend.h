@@ -81,7 +81,7 @@ struct nodei_backend {
                  const struct base_write *what, bool durable, struct base_buf *current,
                  struct base_err *err);
     /* A transaction, at once, beside the session's own; NULL: there are none. */
-    int (*transact)(struct node_session *session, struct base_transaction *what, bool local_serial,
+    int (*transact)(struct node_session *session, struct base_transaction *what,
                     struct base_err *err);
     /* Opens stream->source; cmd stays until it is parked. */
     int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,

@@ -226,6 +226,7 @@ static int add_writes(struct round *round)
         round->mutation_count += rc == BASE_OK;
     }
     base_arena_fini(&scratch);
+    round->what.footprint = base_buf_view(&round->mutations);
     return rc;
 }
 
@@ -259,7 +260,7 @@ static int carry_out(struct node_session *session, const struct base_table *tabl
     else if (rc != BASE_OK && !err->text[0])
         (void)base_err_set(err, rc, "%s", base_err_words(rc));
     if (rc == BASE_OK)
-        rc = nodei_transact_now(session, &round.what, false, err);
+        rc = nodei_transact_now(session, &round.what, err);
     if (round.conflict)
         rc = conflict(err);
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
@@ -404,7 +405,7 @@ int nodei_checked_read(struct node_session *session, const struct base_table *ta
     base_buf_init(page, PAGE_MAX);
     rc = note_failure(session, read_and_remember(session, table, cmd, page, err), err);
     if (rc == BASE_OK)
-        rc = nodei_txn_source(session, cmd, &sources[1], err);
+        rc = nodei_txn_source_above(session, cmd, base_buf_view(page), &sources[1], err);
     if (rc == BASE_OK) {
         rc = repl_page_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
         if (rc != BASE_OK && sources[1])

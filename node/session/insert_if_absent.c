@@ -13,6 +13,7 @@
 #include "base/consistency.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/row/read.h"
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
@@ -146,7 +147,7 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
     if (scope == NODE_INSERT_IN_TRANSACTION || table->options.transactional || session->unlogged)
-        return node_write(session, table, what, NULL, err);
+        return nodei_write_above_stored(session, table, what, err);
     return write_with_guard(session, table, what, &target, err);
 }
 
@@ -220,7 +221,7 @@ static int commit_atomically(struct node_session *session, const struct base_sch
         partitions[t.partition_count++] = (struct base_transaction_partition){m.table_id, m.pkey};
     if (rc == BASE_OK) {
         t.partition_count = base_transaction_unique(partitions, t.partition_count);
-        rc = nodei_transact_now(session, &t, false, err);
+        rc = nodei_transact_now(session, &t, err);
     }
     free(t.reads);
     free(partitions);
@@ -231,17 +232,17 @@ static int commit_atomically(struct node_session *session, const struct base_sch
 /* Appends a mutation that has no guard. If it was made after a guarded insert it may change that
  * row, whose lightweight transaction chose a later timestamp, so it gets a new timestamp too. */
 static int put_unguarded(struct node_session *session, const struct base_mutation *m,
-                         struct base_arena *arena, struct base_buf *out)
+                         struct base_slice bytes, struct base_arena *arena, struct base_buf *out)
 {
-    const int64_t now_us = node_timestamp(session->node);
+    const struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
+                                        .commit_us = nodei_take_commit_time(session->node)};
+    struct base_err unused = {0};
     int64_t oldest, newest;
-    if (!base_mutation_times(m, &oldest, &newest))
-        return BASE_E_CORRUPT;
-    const bool follows = newest > session->txn.guarded_since_us && newest < now_us;
-    /* It has one timestamp, or two if it replaces a row or a collection. The newest becomes now. */
-    const int64_t floor_us = follows ? now_us - 1 - (oldest < newest) : BASE_TS_NONE;
+    int rc = base_mutation_times(m, &oldest, &newest) ? BASE_OK : BASE_E_CORRUPT;
     base_arena_reset(arena);
-    return base_mutation_put_after(out, m, floor_us, arena);
+    if (rc == BASE_OK && newest > session->txn.guarded_since_us && newest < rule.commit_us)
+        rc = base_overwrite_apply(bytes, &rule, arena, &bytes, &unused);
+    return rc == BASE_OK ? base_buf_put_slice(out, bytes) : rc;
 }
 
 static int collect_unguarded(struct node_session *session, const struct base_write *what,
@@ -260,7 +261,8 @@ static int collect_unguarded(struct node_session *session, const struct base_wri
         } else if (guard < txn->guard_count && txn->guards[guard] == offset) {
             guard++;
         } else {
-            rc = put_unguarded(session, &m, &arena, out);
+            const uint8_t *start = what->mutations.data + offset;
+            rc = put_unguarded(session, &m, base_slice(start, (size_t)(in.p - start)), &arena, out);
             ++*count;
         }
     }

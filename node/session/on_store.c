@@ -10,7 +10,8 @@
  *     writes a partition of a transactional table: what a transaction writes is seen whole or not
  *     at all. Of additions to counters likewise. Several locks are taken in their order, and no
  *     other while somebody has them.
- *  4. One change of the schema at a time; on an error from the log nothing has changed. */
+ *  4. Timestamps of conditional writes and transactions are assigned under those locks.
+ *  5. One change of the schema at a time; on an error from the log nothing has changed. */
 #include "base/checksum.h"
 
 #include <unistd.h>
@@ -148,6 +149,21 @@ int nodei_store_write(struct node_session *session, struct base_slice mutations,
     return write_group(session, &what, durable, true, err);
 }
 
+/* Writes t->mutations with the timestamps of their commit (invariant 4). */
+static int commit(struct node_session *session, const struct base_transaction *t, bool durable,
+                  struct base_err *err)
+{
+    struct base_write what = {0};
+    struct base_buf stamped;
+    base_buf_init(&stamped, SIZE_MAX / 2);
+    int rc = nodei_stamp_commit(session, t, &stamped, &what.mutation_count, err);
+    what.mutations = base_buf_view(&stamped);
+    if (rc == BASE_OK)
+        rc = write_group(session, &what, durable, false, err);
+    base_buf_fini(&stamped);
+    return rc;
+}
+
 /* Conditions. */
 
 struct rows {
@@ -244,10 +260,8 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
     if (rc == BASE_OK && !hold)
         rc =
             base_err_set(err, BASE_E_CONDITION, "the condition does not hold; nothing was written");
-    struct base_write plain = *what;
-    plain.condition = (struct base_slice){0};
     if (rc == BASE_OK && !base_mutation_is_empty(&m))
-        rc = node_write(session, table, &plain, NULL, err);
+        rc = nodei_write_above_stored(session, table, what, err);
     return rc;
 }
 
@@ -387,8 +401,14 @@ static int write_once(struct node_session *session, const struct base_table *tab
         return write_counters(session, what, durable, err);
     if (what->condition.len)
         return write_if(session, table, what, current, err);
-    uint64_t locks = lock(session, locks_of_write(session, what));
-    int rc = write_group(session, what, durable, false, err);
+    uint64_t locks = locks_of_write(session, what);
+    if (BASE_LIKELY(!locks))
+        return write_group(session, what, durable, false, err);
+    const struct base_transaction t = {.mutations = what->mutations,
+                                       .mutation_count = what->mutation_count};
+    locks = lock(session, locks);
+    const int rc = what->keeps_timestamps ? write_group(session, what, durable, false, err)
+                                          : commit(session, &t, durable, err);
     unlock(session, locks);
     return rc;
 }
@@ -546,17 +566,14 @@ static int transact_once(struct node_session *session, struct base_transaction *
     if (rc == BASE_OK)
         rc = t->decide(t, err);
     base_transaction_close_rows(t);
-    const struct base_write what = {.mutations = t->mutations, .mutation_count = t->mutation_count};
     if (rc == BASE_OK && t->mutation_count)
-        rc = write_group(session, &what, true, false, err);
+        rc = commit(session, t, true, err);
     unlock(session, locks);
     return rc;
 }
 
-static int transact(struct node_session *session, struct base_transaction *t, bool local_serial,
-                    struct base_err *err)
+static int transact(struct node_session *session, struct base_transaction *t, struct base_err *err)
 {
-    (void)local_serial;
     for (;;) {
         session->write_epoch = atomic_load(&session->node->schema_epoch);
         int rc = transact_once(session, t, err);

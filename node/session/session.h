@@ -73,11 +73,32 @@ BASE_MUST int nodei_build_views(struct node *node, struct base_err *err);
 /* A transaction that is carried out at once. INVALID where there are none, and within one of SQL
  * that has written. */
 BASE_MUST int nodei_transact(struct node_session *session, struct base_transaction *what,
-                             bool local_serial, struct base_err *err);
+                             struct base_err *err);
 
 /* The same, within one of SQL. */
 BASE_MUST int nodei_transact_now(struct node_session *session, struct base_transaction *what,
-                                 bool local_serial, struct base_err *err);
+                                 struct base_err *err);
+
+/* Timestamps of conditional writes and transactions (overwrite.c). */
+
+/* Issues the timestamps of one commit, and returns base_overwrite.commit_us. */
+int64_t nodei_take_commit_time(struct node *node);
+/* Passes the single mutation of `what`, whose condition has been found to hold, to node_write. It
+ * is first raised above the data that the session sees, unless its commit will do that. */
+BASE_MUST int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
+                                       const struct base_write *what, struct base_err *err);
+/* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
+ * sets *count. For a standalone store; the caller holds the locks of the partitions. */
+BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
+                                 struct base_buf *out, size_t *count, struct base_err *err);
+/* Replaces the timestamps of the mutations of transactional tables with the current time, so that a
+ * transaction's statements take effect in their order. The new mutations live in `arena`. */
+BASE_MUST int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
+                                   struct base_write *what, struct base_err *err);
+/* Like nodei_txn_source, but the writes win against all rows of `page`, as they will at commit. */
+BASE_MUST int nodei_txn_source_above(struct node_session *session, const struct base_read *cmd,
+                                     struct base_slice page, struct base_source **out,
+                                     struct base_err *err);
 
 /* What a transaction of SQL has read of transactional tables (checked_reads.c). */
 
@@ -128,7 +149,7 @@ void nodei_write_check_dropped(struct node *node, struct repl_write *write);
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *transaction);
 /* nodei_backend_cluster's */
 BASE_MUST int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *what,
-                                        bool local_serial, struct base_err *err);
+                                        struct base_err *err);
 
 void nodei_change_start(struct node *node, struct nodei_change *change,
                         const struct base_change *what);

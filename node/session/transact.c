@@ -65,8 +65,7 @@ static void repl_done(struct repl_transaction *repl)
 
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *t)
 {
-    t->repl = (struct repl_transaction){
-        .what = t->what, .local_serial = t->local_serial, .done = repl_done, .ctx = cluster->node};
+    t->repl = (struct repl_transaction){.what = t->what, .done = repl_done, .ctx = cluster->node};
     repl_transaction_start(cluster->repl, &t->repl);
 }
 
@@ -74,7 +73,7 @@ void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transac
 
 int nodei_read_level(const struct base_table *table, const struct base_read *cmd, int consistency)
 {
-    if (BASE_LIKELY(!table->options.transactional) || consistency == BASE_CL_LOCAL_SERIAL)
+    if (BASE_LIKELY(!table->options.transactional))
         return consistency;
     if (cmd->pkey.len)
         return BASE_CL_SERIAL;
@@ -163,6 +162,7 @@ static int gather(struct plain *p)
         rc = nodei_merge_partition(p->all, p->count, &p->next, &p->mutations, &scratch);
     }
     base_arena_fini(&scratch);
+    p->what.footprint = base_buf_view(&p->mutations);
     return rc;
 }
 
@@ -212,7 +212,8 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         return;
     }
     p->transaction = (struct nodei_transaction){.what = &p->what, .done = transaction_done};
-    p->what = (struct base_transaction){.decide = give_mutations, .ctx = p};
+    p->what = (struct base_transaction){
+        .keeps_timestamps = write->what.keeps_timestamps, .decide = give_mutations, .ctx = p};
     p->cluster = cluster;
     p->write = write;
     base_arena_init(&p->arena);
@@ -270,12 +271,11 @@ static void call_start(struct net_task *task)
 
 /* Not interruptible: it ends by its own timeout, and the caller's memory holds what it is about. */
 int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *what,
-                              bool local_serial, struct base_err *err)
+                              struct base_err *err)
 {
-    struct call call = {
-        .task.run = call_start,
-        .transaction = {.what = what, .local_serial = local_serial, .done = call_done},
-        .cluster = session->node->cluster};
+    struct call call = {.task.run = call_start,
+                        .transaction = {.what = what, .done = call_done},
+                        .cluster = session->node->cluster};
     int rc = sem_init(&call.done, 0, 0);
     BASE_ASSERT(rc == 0);
     nodei_cluster_post(call.cluster, &call.task);

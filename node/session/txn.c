@@ -122,74 +122,6 @@ int nodei_write_unguarded(struct node_session *session, const struct base_write 
                                             : nodei_txn_send(session, what, err);
 }
 
-/* Returns true if the buffer must get the timestamps of its commit: a serializable transaction
- * takes effect at that moment, after everything that others have committed since its statements
- * ran. In a cluster, Paxos raises the timestamps. Counters do not depend on them. */
-static bool needs_commit_time(struct node_session *session, struct base_slice mutations)
-{
-    struct node *node = session->node;
-    if (BASE_LIKELY(!atomic_load_explicit(&node->transactional, memory_order_relaxed)) &&
-        !nodei_has_checked_reads(session))
-        return false;
-    if (node->backend->judges_remotely || session->txn.counts)
-        return false;
-    struct base_schema *schema = node_schema(node);
-    struct base_reader in = base_reader(mutations);
-    bool found = nodei_has_checked_reads(session);
-    for (struct base_mutation m;
-         !found && base_reader_left(&in) && base_mutation_decode(&in, &m);) {
-        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
-        found = table && table->options.transactional;
-    }
-    base_schema_release(schema);
-    return found;
-}
-
-/* Appends the mutation with timestamps that are later than all that the node has issued, and
- * earlier than all that it will issue. */
-static int put_at_present(struct node *node, const struct base_mutation *m,
-                          struct base_arena *arena, struct base_buf *out)
-{
-    const size_t start = out->len;
-    struct base_mutation raised;
-    int64_t oldest, newest;
-    if (!base_mutation_times(m, &oldest, &newest))
-        return BASE_E_CORRUPT;
-    const int64_t now_us = node_timestamp(node);
-    const bool is_future = newest > now_us; /* the writer chose it, so the clock must not follow */
-    base_arena_reset(arena);
-    int rc = base_mutation_put_after(out, m, now_us, arena);
-    if (rc != BASE_OK || is_future)
-        return rc;
-    struct base_reader in = base_reader(base_slice(out->data + start, out->len - start));
-    if (!base_mutation_decode(&in, &raised) || !base_mutation_times(&raised, &oldest, &newest))
-        return BASE_E_CORRUPT;
-    while (node_timestamp(node) < newest)
-        continue;
-    return BASE_OK;
-}
-
-static int write_at_commit_time(struct node_session *session, struct base_write what,
-                                struct base_err *err)
-{
-    struct base_reader in = base_reader(what.mutations);
-    struct base_arena arena;
-    struct base_buf raised;
-    int rc = BASE_OK;
-    base_arena_init(&arena);
-    base_buf_init(&raised, SIZE_MAX / 2);
-    for (struct base_mutation m; rc == BASE_OK && base_reader_left(&in);)
-        rc = base_mutation_decode(&in, &m) ? put_at_present(session->node, &m, &arena, &raised)
-                                           : BASE_E_CORRUPT;
-    what.mutations = base_buf_view(&raised);
-    what.bytes = NULL;
-    rc = rc == BASE_OK ? nodei_write_unguarded(session, &what, err)
-                       : base_err_set(err, rc, "%s", base_err_words(rc));
-    base_buf_fini(&raised);
-    base_arena_fini(&arena);
-    return rc;
-}
-
 static int apply(struct node_session *session, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -201,13 +133,8 @@ static int apply(struct node_session *session, struct base_err *err)
                                     .mutation_count = txn->count,
                                     .consistency = txn->consistency,
                                     .logged = !session->unlogged && txn->count > 1};
-    int rc;
-    if (txn->guard_count)
-        rc = nodei_write_guarded(session, &what, err);
-    else if (needs_commit_time(session, what.mutations))
-        rc = write_at_commit_time(session, what, err);
-    else
-        rc = nodei_write_unguarded(session, &what, err);
+    const int rc = txn->guard_count ? nodei_write_guarded(session, &what, err)
+                                    : nodei_write_unguarded(session, &what, err);
     if (rc == BASE_OK)
         empty(txn);
     return rc;
@@ -256,6 +183,27 @@ static int append(struct node_session *session, const struct base_table *table,
     return BASE_OK;
 }
 
+/* Returns false if no mutation is of a transactional table, or if Cassandra orders the writes. */
+static bool may_be_transactional(const struct node_session *session, const struct base_table *table,
+                                 const struct base_write *what)
+{
+    return atomic_load_explicit(&session->node->transactional, memory_order_relaxed) &&
+           (table->options.transactional || what->mutation_count > 1) &&
+           session->node->backend->transact;
+}
+
+static int append_stamped(struct node_session *session, const struct base_table *table,
+                          struct base_write what, bool durable, struct base_err *err)
+{
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = nodei_stamp_buffered(session, &arena, &what, err);
+    if (rc == BASE_OK)
+        rc = append(session, table, &what, durable, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
 /* At once, or with the transaction. */
 static int write_plain(struct node_session *session, const struct base_table *table,
                        const struct base_write *what, struct base_err *err)
@@ -283,7 +231,9 @@ static int write_plain(struct node_session *session, const struct base_table *ta
         return rc;
     if (whole)
         return send(session, table, what, durable, err);
-    rc = append(session, table, what, durable, err);
+    rc = BASE_UNLIKELY(may_be_transactional(session, table, what))
+             ? append_stamped(session, table, *what, durable, err)
+             : append(session, table, what, durable, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
@@ -319,7 +269,7 @@ int node_write(struct node_session *session, const struct base_table *table,
                          BASE_SLICE_ARG(table->name));
 }
 
-int nodei_transact(struct node_session *session, struct base_transaction *what, bool local_serial,
+int nodei_transact(struct node_session *session, struct base_transaction *what,
                    struct base_err *err)
 {
     if (session->txn.count)
@@ -329,11 +279,11 @@ int nodei_transact(struct node_session *session, struct base_transaction *what, 
     int rc = nodei_refuse_unchecked(session, NULL, "BEGIN TRANSACTION of CQL", err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
-    return rc == BASE_OK ? nodei_transact_now(session, what, local_serial, err) : rc;
+    return rc == BASE_OK ? nodei_transact_now(session, what, err) : rc;
 }
 
 int nodei_transact_now(struct node_session *session, struct base_transaction *what,
-                       bool local_serial, struct base_err *err)
+                       struct base_err *err)
 {
     int rc = nodei_check_usable(session->node, err);
     while (rc == BASE_OK) {
@@ -346,7 +296,7 @@ int nodei_transact_now(struct node_session *session, struct base_transaction *wh
                 err, BASE_E_INVALID,
                 "a transaction cannot read a transactional table over cassandra://: "
                 "connect with http://, or use BEGIN TRANSACTION of CQL");
-        rc = backend->transact(session, what, local_serial, err);
+        rc = backend->transact(session, what, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
         rc = BASE_OK;

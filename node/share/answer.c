@@ -194,6 +194,7 @@ static int answer_write(struct nodei_answerer *a, struct base_reader *in, struct
         return base_err_set(err, BASE_E_CORRUPT, "write: cut off");
     what.consistency = consistency;
     what.logged = flags & NODEI_WRITE_LOGGED;
+    what.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
     what.mutation_count = (size_t)count;
     what.mutations = base_slice(in->p, base_reader_left(in));
     int rc = nodei_check_consistency(what.consistency, true, err);

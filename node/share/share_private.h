@@ -30,7 +30,7 @@ enum nodei_question {
      * cluster_size_max varint (struct nodei_availability) */
     NODEI_ASK_AVAILABLE,
 };
-enum { NODEI_WRITE_LOGGED = 1, NODEI_WRITE_DURABLE = 2 };
+enum { NODEI_WRITE_LOGGED = 1, NODEI_WRITE_DURABLE = 2, NODEI_WRITE_KEEPS_TIMESTAMPS = 8 };
 
 /* The greeting, on the socket; both ways, a text behind it. */
 struct nodei_greeting {
@@ -91,7 +91,7 @@ BASE_MUST int nodei_ask_owner(struct node *node, struct node_session *session,
 BASE_MUST int nodei_answer_transaction(struct nodei_answerer *a, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_transact_there(struct node_session *session, struct base_transaction *what,
-                                   bool local_serial, struct base_err *err);
+                                   struct base_err *err);
 
 /* The owner's and the attached process's side of nodei_backend.check_available. (availability.c) */
 BASE_MUST int nodei_answer_available(struct nodei_answerer *a, struct base_reader *in,

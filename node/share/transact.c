@@ -126,6 +126,7 @@ static int get_mutations(struct nodei_answerer *a, struct base_reader *in, struc
         return base_err_no_memory(err, "transaction");
     asked->mutations = base_slice(in->p, base_reader_left(in));
     asked->mutation_count = (size_t)count;
+    t->footprint = asked->mutations;
     for (size_t i = 0; i < t->read_count; i++)
         all[n++] =
             (struct base_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
@@ -155,7 +156,7 @@ int nodei_answer_transaction(struct nodei_answerer *a, struct base_reader *in, s
     if (rc == BASE_OK)
         rc = get_mutations(a, in, &asked, err);
     if (rc == BASE_OK)
-        rc = a->backend->transact(a->session, &asked.what, false, err);
+        rc = a->backend->transact(a->session, &asked.what, err);
     base_schema_release(schema);
     return rc;
 }
@@ -213,14 +214,13 @@ static int decide(struct base_transaction *t, struct base_slice pages, struct ba
 }
 
 int nodei_transact_there(struct node_session *session, struct base_transaction *t,
-                         bool local_serial, struct base_err *err)
+                         struct base_err *err)
 {
     struct node *node = session->node;
     const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
     uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_ASK_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
     struct base_buf reads, answer;
     struct base_slice body;
-    (void)local_serial;
     base_buf_init(&reads, SIZE_MAX / 2);
     base_buf_init(&answer, SIZE_MAX / 2);
     t->mutation_count = 0;

@@ -26,6 +26,8 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_DEGRADED_GOSSIP] = {"degraded states of other members", 3},
     [REPL_FEATURE_WRITE_EPOCHS] = {"epoch stamps on deferred writes", 3},
     [REPL_FEATURE_FENCES] = {"fence and Paxos status requests", 3},
+    [REPL_FEATURE_CELL_TIMESTAMPS] = {"per-cell timestamps in Paxos", 3},
+    [REPL_FEATURE_PROPOSAL_IDS] = {"identifiers of Paxos proposals", 3},
     /* always of the next version, so that tests can upgrade to it (tests/upgrade) */
     [REPL_FEATURE_MADE_UP] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };

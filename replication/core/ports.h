@@ -239,6 +239,8 @@ enum repl_feature {
     REPL_FEATURE_DEGRADED_GOSSIP,
     REPL_FEATURE_WRITE_EPOCHS,
     REPL_FEATURE_FENCES,
+    REPL_FEATURE_CELL_TIMESTAMPS,
+    REPL_FEATURE_PROPOSAL_IDS,
     REPL_FEATURE_MADE_UP, /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -456,7 +458,6 @@ struct repl_write {
  * and TIMEOUT: it may have happened or not. */
 struct repl_transaction {
     struct base_transaction *what;
-    bool local_serial;   /* replicas of our own data centre decide (LOCAL_SERIAL) */
     uint64_t timeout_ns; /* 0: the configuration's */
     void (*done)(struct repl_transaction *transaction);
     struct repl_outcome outcome;

@@ -19,18 +19,24 @@
  *     may have accepted it, and then its client has been told so. */
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/read/command.h"
 #include "replication/read/page.h"
 #include "replication/replication.h"
+#include "replication/write/judge.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define RESERVE_US UINT64_C(10000000) /* ballots reserved at a time */
+/* Ballots are reserved ahead of the clock. After a restart they continue from the reservation, and
+ * only a short step is added to such a ballot, so that restarts do not push them ever further. */
+#define RESERVE_US UINT64_C(10000000)
+#define RESERVE_STEP_US UINT64_C(500000)
 #define AHEAD_US_MAX (UINT64_C(86400) * 1000000)
 #define OP_COST 1024u
 #define READ_BYTES_MAX (UINT64_C(4) << 20)
@@ -51,6 +57,9 @@ struct repli_paxos_ask {
     bool accept, deep, waits, has_reads, confirms, reading_done;
     struct base_slice wanted, mutation; /* PREPARE's */
     struct base_reader wanted_left;
+    bool needs_summary, reading_summary;
+    struct base_mutation footprint; /* `mutation`, decoded */
+    int64_t since_us;
     struct repli_value value; /* ACCEPT's, and … */
     struct base_slice value_bytes;
     struct base_read cmd;
@@ -126,31 +135,13 @@ static void refuse(struct repl *repl, struct repli_paxos_ask *ask, uint64_t prom
 /* The greatest timestamp in a page. */
 static int newest_in(struct base_slice page, int64_t *newest, struct base_err *err)
 {
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
     struct base_source *source;
-    *newest = BASE_TS_NONE;
+    int64_t oldest;
     int rc = repl_page_source(page, false, NULL, &source, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_partition partition;
-    while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
-           partition.pkey.len) {
-        struct base_item item = {.kind = BASE_ITEM_MARKER, .before = partition.deletion};
-        if (partition.static_row.len && !base_row_stats(partition.static_row, &stats))
-            rc = base_err_set(err, BASE_E_CORRUPT, "a damaged static row");
-        while (rc == BASE_OK && item.kind != BASE_ITEM_END) {
-            if (item.kind == BASE_ITEM_ROW && !base_row_stats(item.row, &stats))
-                rc = base_err_set(err, BASE_E_CORRUPT, "a damaged row");
-            else if (item.kind == BASE_ITEM_MARKER && item.before.ts > *newest)
-                *newest = item.before.ts;
-            if (rc == BASE_OK)
-                rc = source->ops->next(source, &item, err);
-        }
-        if (rc != BASE_OK)
-            break;
-    }
+    rc = base_overwrite_find_times(source, &oldest, newest, err);
     source->ops->close(source);
-    *newest = stats.ts_max > *newest ? stats.ts_max : *newest;
     return rc;
 }
 
@@ -164,6 +155,9 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
     int64_t newest = BASE_TS_NONE;
     if (ask->reading_done)
         return repli_paxos_done_get(source, ask->cmd.now_s, &ask->stored_done, err);
+    if (ask->reading_summary)
+        return base_overwrite_summarize(&ask->footprint, source, ask->since_us, &ask->arena,
+                                        &ask->promise.summary, err);
     base_buf_init(&page, SIZE_MAX / 2);
     int rc = repl_page_write(source, false, ask->cmd.now_s, ask->gc_before_s, &limits, &page, err);
     if (rc == BASE_OK && (!repl_page_check(base_buf_view(&page), false, &end) || end.more))
@@ -190,6 +184,11 @@ static void stored(struct repl_store_op *op)
     go_on(ask->repl, ask);
 }
 
+static bool deletes_many(const struct base_mutation *m)
+{
+    return m->range_count || !base_deletion_is_none(m->deletion);
+}
+
 static enum repl_answer submit(struct repl *repl, struct repli_paxos_ask *ask,
                                enum repl_store_kind kind)
 {
@@ -200,7 +199,7 @@ static enum repl_answer submit(struct repl *repl, struct repli_paxos_ask *ask,
     ask->store_op.done = stored;
     ask->store_op.cmd = &ask->cmd;
     ask->store_op.consume = consume;
-    ask->store_op.is_short = true;
+    ask->store_op.is_short = !(ask->reading_summary && deletes_many(&ask->footprint));
     ask->store_op.accepted_epoch = ask->epoch;
     ask->store_op.salvage = kind == REPL_STORE_READ && ask->reading_done && repl->is_abstaining;
     ask->store_op.group = base_buf_view(&ask->group);
@@ -220,7 +219,9 @@ static int rows_command(struct repl *repl, struct repli_paxos_ask *ask, struct b
     int rc = BASE_OK;
     if (!table) /* while it waited */
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-    if (ask->has_reads) {
+    if (ask->reading_summary) {
+        rc = base_overwrite_find_slices(&ask->footprint, 1, &ask->arena, &command.cmd.slices);
+    } else if (ask->has_reads) {
         rc = base_get_bytes(&ask->wanted_left, &bytes)
                  ? repl_command_decode(bytes, &ask->arena, &command, err)
                  : BASE_E_CORRUPT;
@@ -244,6 +245,15 @@ static int next_command(struct repl *repl, struct repli_paxos_ask *ask, bool *an
 {
     *any = true;
     if (base_reader_left(&ask->wanted_left) > 0)
+        return rows_command(repl, ask, err);
+    /* The page of a lightweight transaction has covered the rows of its mutation. */
+    int64_t since_us;
+    ask->reading_summary =
+        ask->needs_summary && ask->promise.agreed &&
+        (ask->has_reads ||
+         repli_conditional_may_conflict(&ask->footprint, ask->promise.newest_us, &since_us));
+    ask->needs_summary = false;
+    if (ask->reading_summary)
         return rows_command(repl, ask, err);
     *any = ask->deep && !ask->reading_done;
     ask->reading_done = true;
@@ -383,7 +393,9 @@ static void reserve(struct repl *repl, uint64_t ballot)
     if (!r)
         return; /* they wait for the next one, or for their deadline */
     r->repl = repl;
-    r->upto = ballot + RESERVE_US;
+    r->upto = (uint64_t)base_clock_wall(repl->ports.clock).us + RESERVE_US;
+    if (r->upto < ballot + RESERVE_STEP_US)
+        r->upto = ballot + RESERVE_STEP_US;
     base_buf_init(&r->group, SIZE_MAX);
     r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto);
     r->store_op.kind = REPL_STORE_WRITE;
@@ -588,10 +600,14 @@ static bool read_prepare(struct repli_paxos_ask *ask, struct base_reader *in,
                          struct base_uuid *table_id, struct base_slice *pkey)
 {
     struct base_mutation m;
+    uint64_t since_us = 0;
     uint8_t flags;
     if (!base_get_u64le(in, &ask->former) || !base_get_u8(in, &flags) ||
+        (flags & REPLI_PREPARE_SUMMARY && !base_get_u64le(in, &since_us)) ||
         !base_get_bytes(in, &ask->wanted))
         return false;
+    ask->since_us = (int64_t)since_us;
+    ask->needs_summary = flags & REPLI_PREPARE_SUMMARY;
     ask->deep = flags & REPLI_PREPARE_DEEP;
     ask->waits = flags & REPLI_PREPARE_WAITS;
     ask->has_reads = flags & REPLI_PREPARE_READS;
@@ -599,6 +615,7 @@ static bool read_prepare(struct repli_paxos_ask *ask, struct base_reader *in,
     ask->mutation = base_slice(in->p, base_reader_left(in));
     if (!base_mutation_decode(in, &m) || base_reader_left(in) > 0 || !base_mutation_check(&m))
         return false;
+    ask->footprint = m;
     *table_id = m.table_id;
     *pkey = m.pkey;
     return true;

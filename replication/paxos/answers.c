@@ -3,7 +3,14 @@
 #include "replication/paxos/paxos_private.h"
 #include "replication/read/page.h"
 
-enum { AGREED = 0x01, ACCEPTED = 0x02, WRITTEN = 0x04, LOOKED = 0x08, PAGES = 0x10 };
+enum {
+    AGREED = 0x01,
+    ACCEPTED = 0x02,
+    WRITTEN = 0x04,
+    LOOKED = 0x08,
+    PAGES = 0x10,
+    SUMMARY = 0x20
+};
 
 static int put_rows(struct base_buf *out, const struct repli_promise *p)
 {
@@ -13,10 +20,10 @@ static int put_rows(struct base_buf *out, const struct repli_promise *p)
 
 int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
 {
-    int rc =
-        base_buf_put_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
-                                       (p->written ? WRITTEN : 0) | (p->looked ? LOOKED : 0) |
-                                       (p->has_pages ? PAGES : 0)));
+    int rc = base_buf_put_u8(
+        out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
+                       (p->written ? WRITTEN : 0) | (p->looked ? LOOKED : 0) |
+                       (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0)));
     if (rc == BASE_OK && !p->agreed)
         rc = base_buf_put_le64(out, p->ballot);
     if (rc == BASE_OK && !p->agreed)
@@ -29,6 +36,8 @@ int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
         rc = base_buf_put_le64(out, p->accepted);
     if (rc == BASE_OK && p->accepted)
         rc = base_buf_put_bytes(out, p->value);
+    if (rc == BASE_OK && p->summary.len)
+        rc = base_buf_put_bytes(out, p->summary);
     return rc == BASE_OK ? base_buf_put_slice(out, p->page) : rc;
 }
 
@@ -52,7 +61,8 @@ bool repli_promise_get(struct base_slice answer, struct repli_promise *out)
     uint64_t newest = 0;
     uint8_t flags;
     *out = (struct repli_promise){0};
-    if (!base_get_u8(&in, &flags) || (flags & ~(AGREED | ACCEPTED | WRITTEN | LOOKED | PAGES)))
+    if (!base_get_u8(&in, &flags) ||
+        (flags & ~(AGREED | ACCEPTED | WRITTEN | LOOKED | PAGES | SUMMARY)))
         return false;
     out->agreed = flags & AGREED;
     out->looked = !out->agreed && (flags & LOOKED);
@@ -72,6 +82,9 @@ bool repli_promise_get(struct base_slice answer, struct repli_promise *out)
             !base_get_bytes(&in, &out->value) || !repli_value_get(out->value, &value))
             return false;
     }
+    if (flags & SUMMARY &&
+        !(base_get_bytes(&in, &out->summary) && repli_value_get(out->summary, &value)))
+        return false;
     out->written = flags & WRITTEN;
     out->page = base_slice(in.p, base_reader_left(&in));
     return out->page.len == 0 || check_rows(out);

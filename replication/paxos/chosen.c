@@ -37,7 +37,8 @@ void repli_paxos_write(struct repl *repl, uint64_t ballot, struct base_shared *b
     struct base_reader in = base_reader(mutation);
     struct base_mutation m;
     bool read = base_mutation_decode(&in, &m);
-    BASE_ASSERT(read); /* it was looked at before it was proposed */
+    BASE_ASSERT(read);                     /* it was looked at before it was proposed */
+    mutation.len -= base_reader_left(&in); /* the id of the proposal */
     if (!c)
         return; /* its acceptors do it */
     c->repl = repl;

@@ -15,6 +15,7 @@
 #include "replication/paxos/paxos.h"
 
 struct base_mutation;
+struct base_overwrite;
 struct base_transaction_partition;
 struct repli_paxos_ask;
 struct repli_paxos_recovery;
@@ -41,6 +42,9 @@ struct repli_value {
     struct base_reader partitions;
     size_t partition_count;
 };
+/* The value of a lightweight transaction ends with the ballot under which it was first proposed.
+ * Only one proposer gets a majority for a ballot, so this tells equal mutations apart. */
+#define REPLI_PROPOSAL_ID_LEN 8u
 /* Checks everything. Borrows. */
 bool repli_value_get(struct base_slice bytes, struct repli_value *out);
 bool repli_value_partition(struct base_reader *in, struct base_transaction_partition *out);
@@ -60,7 +64,7 @@ struct repli_instance {
     uint64_t accepted;         /* ballot; 0: none */
     struct base_shared *value; /* … and what it would write */
     struct base_slice value_bytes;
-    size_t mutation_len;          /* of the value; what follows is a transaction's */
+    size_t mutation_len;          /* of the value; an id or a transaction may follow */
     uint64_t epoch;               /* when it was accepted */
     uint64_t opened_ns;           /* when this value was first accepted; 0: before the start */
     uint64_t done, done_until_ns; /* the last one that a majority has, told for a moment more */
@@ -118,6 +122,9 @@ enum {
     REPLI_PREPARE_WAITS = 0x02,   /* for its turn; else who has none is shown the rows alone */
     REPLI_PREPARE_READS = 0x04,   /* commands (replication/read/command.h), each as bytes */
     REPLI_PREPARE_CONFIRM = 0x08, /* does the ballot's promise still stand? */
+    /* An le64 timestamp follows the flags. The promise is to carry a summary of the data since then
+     * that the mutation would overwrite (base/row/overwrite/overwrite.h). */
+    REPLI_PREPARE_SUMMARY = 0x10,
 };
 
 /* An answer to PREPARE (docs/formats/messages.md). Borrowed from it. */
@@ -128,8 +135,9 @@ struct repli_promise {
     uint64_t accepted; /* 0: nothing that is not known to be written by a majority */
     bool written;      /* … and it is written there */
     struct base_slice value;
-    uint64_t done;     /* asked deeply: the last one that a majority has written, or 0 */
-    int64_t newest_us; /* the greatest timestamp in the rows */
+    uint64_t done;             /* asked deeply: the last one that a majority has written, or 0 */
+    int64_t newest_us;         /* the greatest timestamp in the rows */
+    struct base_slice summary; /* for REPLI_PREPARE_SUMMARY; empty: there is no such data */
     struct base_slice page;
     bool has_pages; /* the page is several, each as bytes: one for each read */
 };
@@ -172,7 +180,7 @@ BASE_MUST bool repli_instance_accept(struct repl *repl, struct repli_instance *i
 /* Is what it has accepted a transaction's? */
 static inline bool repli_instance_is_part(const struct repli_instance *instance)
 {
-    return instance->mutation_len < instance->value_bytes.len;
+    return instance->mutation_len + REPLI_PROPOSAL_ID_LEN < instance->value_bytes.len;
 }
 /* Wake up for the next thing that is due, if nobody says anything until then. */
 void repli_instance_arm(struct repl *repl, struct repli_instance *instance);
@@ -250,6 +258,7 @@ struct repli_poll {
     struct base_uuid table_id;
     struct base_slice pkey;
     uint64_t deadline_ns;
+    int64_t since_us; /* for REPLI_PREPARE_SUMMARY */
     /* an answer has come, or all were asked; may close the poll */
     void (*answered)(struct repl *repl, struct repli_poll *poll);
     /* … and kept here: */
@@ -262,6 +271,7 @@ struct repli_poll {
     uint64_t ballot, former, heard; /* the greatest that somebody has promised */
     uint64_t found;                 /* the greatest that somebody has accepted */
     unsigned busy;                  /* votes are being asked for: nobody is told */
+    bool has_summaries;             /* the last PREPARE asked for them */
     bool outdated;                  /* owners have changed since it was planned */
     struct base_shared *value;      /* ballot and value, as they were proposed */
     struct base_slice value_bytes;  /* the value in it */
@@ -271,8 +281,8 @@ struct repli_poll {
     struct repli_timer *call;  /* NULL: it is in none */
 };
 #define REPLI_BALLOT_LEN 8u
-/* Who is asked, of the snapshots at hand. `level`: the client's, beside a majority. As
- * repli_check_alive. A second plan needs an unplan. */
+/* Who is asked, of the snapshots at hand. `level`: the client's, beside a majority. `local` is
+ * ignored for a transactional table. As repli_check_alive. A second plan needs an unplan. */
 BASE_MUST int repli_poll_plan(struct repl *repl, struct repli_poll *poll, struct base_arena *arena,
                               int level, bool local, struct repl_outcome *outcome);
 void repli_poll_unplan(struct repl *repl, struct repli_poll *poll);
@@ -322,8 +332,12 @@ BASE_MUST int repli_poll_rows(const struct repli_poll *poll, struct base_arena *
  * closed. On failure (NOMEM, or an error from the source), *rows is NULL. */
 BASE_MUST int repli_reverse_rows(struct base_arena *arena, struct base_source **rows,
                                  struct base_err *err);
-/* The greatest timestamp that was shown. */
-int64_t repli_poll_newest(const struct repli_poll *poll);
+/* Applies the timestamp rule to `mutation` with what the promises report. `rule` sets the time.
+ * If no summaries were requested, everything is raised above the rows that were shown and above
+ * rule.floor_us. Returns the errors of base_overwrite_apply. */
+BASE_MUST int repli_poll_raise(const struct repli_poll *poll, struct base_slice mutation,
+                               struct base_overwrite rule, struct base_arena *arena,
+                               struct base_slice *out, struct base_err *err);
 
 /* The proposer. */
 

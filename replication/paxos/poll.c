@@ -73,6 +73,7 @@ int repli_poll_plan(struct repl *repl, struct repli_poll *r, struct base_arena *
         return base_err_no_memory(err, "write");
     r->placement = ring_placement_acquire(r->placement);
     r->range = ring_placement_find(r->placement, base_token_get(r->pkey.data));
+    local = local && !r->table->options.transactional;
     int rc = repli_need_of(repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false,
                            &r->serial, err);
     if (rc == BASE_OK)
@@ -291,12 +292,17 @@ int repli_poll_prepare(struct repl *repl, struct repli_poll *r, struct base_aren
                        unsigned flags, struct base_slice wanted, struct base_slice mutation)
 {
     struct base_buf body;
+    if (!repl_has(repl, REPL_FEATURE_CELL_TIMESTAMPS))
+        flags &= ~(unsigned)REPLI_PREPARE_SUMMARY;
+    r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     base_buf_init_in_arena(&body, arena, SIZE_MAX / 2);
     int rc = base_buf_put_le64(&body, r->ballot);
     if (rc == BASE_OK)
         rc = base_buf_put_le64(&body, r->former);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&body, (uint8_t)flags);
+    if (rc == BASE_OK && r->has_summaries)
+        rc = base_buf_put_le64(&body, (uint64_t)r->since_us);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&body, wanted);
     if (rc == BASE_OK)

@@ -13,8 +13,8 @@
  *  2. An ACCEPT goes out only with a majority's promises for its ballot, and carries the accepted
  *     mutation of the greatest ballot that they told of and that is not known to be done; or, if
  *     there is none, ours.
- *  3. Our mutation's timestamps are above all that the replicas have of its rows: what was chosen
- *     later wins, whatever clocks say.
+ *  3. Our mutation is raised above what it overwrites on a majority, so the value that is chosen
+ *     later wins (base/row/overwrite/overwrite.h). Ballots never become timestamps.
  *  4. After an ACCEPT of our own mutation nothing is judged anew unless nobody can have accepted
  *     it: whether it will be written is unknown otherwise, and the client is told so. */
 #include <stdlib.h>
@@ -22,6 +22,7 @@
 #include "base/consistency.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/read/page.h"
 #include "replication/replication.h"
@@ -51,9 +52,17 @@ struct repli_proposal {
     bool own;               /* the mutation that is proposed is ours */
     bool unsure;            /* ours may be accepted by somebody */
     struct base_slice ours; /* what we have proposed of our own */
+    uint64_t our_ballot;    /* the last one under which we proposed it */
+    struct level_write *level_write;
     struct repli_timer deadline, again;
     uint64_t started_ns;
     size_t admitted;
+};
+
+/* Writes a chosen mutation at the client's consistency level. It may outlive the proposal. */
+struct level_write {
+    struct repl_write write;
+    struct repli_proposal *proposal; /* NULL: it has ended */
 };
 
 static void begin_round(struct repl *repl, struct repli_proposal *p);
@@ -71,6 +80,8 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
     BASE_ASSERT(!p->write);
     repli_timer_disarm(repl, &p->deadline);
     repli_timer_disarm(repl, &p->again);
+    if (p->level_write)
+        p->level_write->proposal = NULL;
     repli_poll_close(repl, &p->poll);
     *p->prev = p->next;
     if (p->next)
@@ -160,6 +171,8 @@ static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m))
         return base_err_set(&outcome->err, BASE_E_INVALID,
                             "a condition is about one partition: one mutation");
+    int64_t newest_us;
+    (void)base_mutation_times(&m, &p->poll.since_us, &newest_us);
     p->poll.pkey = m.pkey;
     p->poll.table_id = m.table_id;
     const int level = !p->write || p->write->what.consistency == BASE_CL_ANY
@@ -194,7 +207,8 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
     repli_poll_next_ballot(repl, &p->poll);
     if (repli_poll_prepare(repl, &p->poll, &p->arena,
                            (p->deep ? REPLI_PREPARE_DEEP : 0u) |
-                               (p->waits ? REPLI_PREPARE_WAITS : 0u),
+                               (p->waits ? REPLI_PREPARE_WAITS : 0u) |
+                               (p->write ? REPLI_PREPARE_SUMMARY : 0u),
                            p->conditions, p->mutation) != BASE_OK)
         fail(repl, p, BASE_E_NOMEM, "out of memory");
 }
@@ -222,6 +236,8 @@ static void propose(struct repl *repl, struct repli_proposal *p, struct base_sli
 {
     p->phase = PHASE_ACCEPT;
     p->unsure |= p->own;
+    if (p->own)
+        p->our_ballot = p->poll.ballot;
     if (repli_poll_accept(repl, &p->poll, mutation, p->own && !p->poll.level.local_only) !=
         BASE_OK) {
         release(repl, p);
@@ -243,6 +259,27 @@ static void answer_judged(struct repl *repl, struct repli_proposal *p, bool hold
         (void)base_err_set(&p->write->outcome.err, BASE_E_CONDITION,
                            "the condition does not hold; nothing was written");
     end(repl, p, hold ? BASE_OK : BASE_E_CONDITION);
+}
+
+/* Sets *out to the value to propose: the raised mutation and the id of the proposal. */
+static int make_value(struct repl *repl, struct repli_proposal *p, struct base_slice *out,
+                      struct base_err *err)
+{
+    const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .floor_us = BASE_TS_NONE};
+    struct base_buf value;
+    int rc = repli_poll_raise(&p->poll, p->mutation, rule, &p->arena, out, err);
+    if (rc == BASE_OK)
+        rc = repli_poll_stamp(repl, &p->poll, &p->arena, out);
+    if (rc != BASE_OK || !repl_has(repl, REPL_FEATURE_PROPOSAL_IDS))
+        return rc;
+    base_buf_init_in_arena(&value, &p->arena, SIZE_MAX / 2);
+    rc = base_buf_reserve(&value, out->len + REPLI_PROPOSAL_ID_LEN);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&value, *out);
+    if (rc == BASE_OK)
+        rc = base_buf_put_le64(&value, p->poll.ballot);
+    *out = base_buf_view(&value);
+    return rc;
 }
 
 /* With a majority's promises; or, not `promised`, with what a majority has shown: conditions that
@@ -272,9 +309,7 @@ static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
     const bool proposes = j.hold && !nothing, waits = proposes && !promised && rc == BASE_OK;
     p->holds = j.hold;
     if (rc == BASE_OK && proposes && promised && !p->unsure)
-        rc = repli_mutation_later(p->mutation, repli_poll_newest(&p->poll), &p->arena, &mutation);
-    if (rc == BASE_OK && mutation.len)
-        rc = repli_poll_stamp(repl, &p->poll, &p->arena, &mutation);
+        rc = make_value(repl, p, &mutation, &err);
     if (rc != BASE_OK) {
         release(repl, p);
         fail(repl, p, rc, err.text[0] ? err.text : base_err_words(rc));
@@ -298,7 +333,7 @@ static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
 static void promised(struct repl *repl, struct repli_proposal *p)
 {
     uint64_t done;
-    struct repli_value value;
+    struct repli_value value = {0};
     const struct repli_vote *last = repli_poll_find(&p->poll, &done);
     if (last && repli_value_get(last->promise.value, &value) && value.transaction.len) {
         repli_transaction_resolve(repl, &value);
@@ -315,8 +350,9 @@ static void promised(struct repl *repl, struct repli_proposal *p)
         p->deep = p->waits = true; /* where we have the turn we keep it */
         begin_round(repl, p);
     } else if (open) {
-        /* Ours, if a former round of ours has brought it there. */
-        p->own = p->unsure && base_slice_equal(last->promise.value, p->ours);
+        /* Without an id, equal bytes under another ballot may be another client's write. */
+        p->own = p->unsure && base_slice_equal(last->promise.value, p->ours) &&
+                 (value.mutation.len < p->ours.len || last->promise.accepted == p->our_ballot);
         struct base_slice mutation;
         if (base_arena_copy(&p->arena, last->promise.value, &mutation) == BASE_OK)
             propose(repl, p, mutation);
@@ -333,6 +369,49 @@ static void promised(struct repl *repl, struct repli_proposal *p)
     }
 }
 
+static void level_write_done(struct repl_write *write)
+{
+    struct level_write *w = BASE_CONTAINER(write, struct level_write, write);
+    struct repli_proposal *p = w->proposal;
+    if (p) {
+        p->level_write = NULL;
+        p->write->outcome.required = write->outcome.required;
+        p->write->outcome.received = write->outcome.received;
+        if (write->outcome.rc == BASE_OK)
+            end(p->repl, p, BASE_OK);
+        else
+            fail(p->repl, p, BASE_E_TIMEOUT,
+                 "a replica that the consistency level needs did not take it");
+    }
+    base_shared_release(write->what.bytes);
+    free(w);
+}
+
+/* Our value is chosen, but too few replicas have accepted it for the client's level. A replica
+ * refuses a ballot after a restart or after a promise to a competitor, but still takes a write. */
+static void write_at_level(struct repl *repl, struct repli_proposal *p)
+{
+    struct repli_value value;
+    struct level_write *w = calloc(1, sizeof *w);
+    if (!w || !repli_value_get(p->poll.value_bytes, &value)) {
+        free(w);
+        fail(repl, p, BASE_E_NOMEM, "out of memory");
+        return;
+    }
+    repli_poll_stop(repl, &p->poll);
+    repli_line_leave(repl, &p->poll);
+    repli_timer_disarm(repl, &p->again);
+    p->phase = PHASE_WAITS;
+    p->level_write = w;
+    w->proposal = p;
+    w->write.what = (struct base_write){.mutations = value.mutation,
+                                        .mutation_count = 1,
+                                        .bytes = base_shared_acquire(p->poll.value),
+                                        .consistency = p->poll.level.consistency};
+    w->write.done = level_write_done;
+    repl_write_start(repl, &w->write);
+}
+
 static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
     write_chosen(repl, p);
@@ -341,7 +420,7 @@ static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met
         p->write->outcome.received = repli_poll_count(&p->poll, REPLI_VOTE_AGREED);
         end(repl, p, BASE_OK);
     } else if (p->write && p->own) {
-        fail(repl, p, BASE_E_TIMEOUT, "a replica that the consistency level needs did not take it");
+        write_at_level(repl, p);
     } else if (p->write) { /* another one's: now ours. Replicas answer when they have written it */
         p->deep = false;
         begin_round(repl, p);

@@ -1,5 +1,6 @@
 /* The rows that a majority has shown. */
 #include "base/row/merge.h"
+#include "base/row/overwrite/overwrite.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/read/page.h"
 
@@ -88,11 +89,22 @@ int repli_reverse_rows(struct base_arena *arena, struct base_source **rows, stru
     return rc == BASE_OK ? repl_page_source(base_buf_view(&page), true, NULL, rows, err) : rc;
 }
 
-int64_t repli_poll_newest(const struct repli_poll *r)
+int repli_poll_raise(const struct repli_poll *r, struct base_slice mutation,
+                     struct base_overwrite rule, struct base_arena *arena, struct base_slice *out,
+                     struct base_err *err)
 {
-    int64_t newest = BASE_TS_NONE;
-    for (size_t i = 0; i < r->vote_count; i++)
-        if (repli_vote_shown(&r->votes[i]) && r->votes[i].promise.newest_us > newest)
-            newest = r->votes[i].promise.newest_us;
-    return newest;
+    struct base_slice *summaries = base_arena_alloc(arena, r->vote_count * sizeof *summaries);
+    if (!summaries)
+        return base_err_no_memory(err, "assign write timestamps");
+    rule.summaries = summaries;
+    rule.has_floor = !r->has_summaries;
+    for (size_t i = 0; i < r->vote_count; i++) {
+        const struct repli_promise *promise = &r->votes[i].promise;
+        if (!repli_vote_shown(&r->votes[i]))
+            continue;
+        summaries[rule.summary_count++] = promise->summary;
+        if (promise->newest_us > rule.floor_us)
+            rule.floor_us = promise->newest_us;
+    }
+    return base_overwrite_apply(mutation, &rule, arena, out, err);
 }

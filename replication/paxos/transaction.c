@@ -20,18 +20,20 @@
  *  3. Partitions that are only read have parts, too: else what was read could have changed before
  *     the others were accepted. When nothing is written it is enough that all promises still
  *     stand.
- *  4. Timestamps are above all that was shown, and not below the ballot: later ones win. */
+ *  4. Mutations get the time of the commit and are raised above what they overwrite on a majority
+ *     (base/row/overwrite/overwrite.h), so the later transaction wins.
+ *  5. Majorities are always those of SERIAL. */
 #include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/consistency.h"
 #include "base/row/merge.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/row/transaction.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/read/command.h"
 #include "replication/replication.h"
-#include "replication/write/judge.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
@@ -56,6 +58,7 @@ struct part { /* a partition */
     struct repli_poll poll;
     struct transaction *of;
     struct base_slice name, wanted, value; /* name: a mutation without changes */
+    struct base_slice footprint;           /* what may be written; empty: not known */
     enum found found;
     bool is_asked;
     bool is_mine; /* what it accepts is this transaction's */
@@ -214,8 +217,7 @@ static bool plan(struct repl *repl, struct transaction *t)
         if (r->placement && !r->outdated && !repli_is_outdated(repl, r->epoch))
             continue;
         repli_poll_unplan(repl, r);
-        int rc = repli_poll_plan(repl, r, &t->arena, BASE_CL_ONE,
-                                 t->client && t->client->local_serial, outcome);
+        int rc = repli_poll_plan(repl, r, &t->arena, BASE_CL_ONE, false, outcome);
         if (rc != BASE_OK) {
             const struct base_err why = outcome->err;
             fail(repl, t, rc, why.text);
@@ -241,15 +243,19 @@ static void next_ballot(struct repl *repl, struct transaction *t)
 
 static void prepare_all(struct repl *repl, struct transaction *t, enum phase phase, unsigned flags)
 {
+    const int64_t since_us = repl->ports.timestamp(repl->ports.ctx); /* before the commit time */
     int rc = BASE_OK;
     t->phase = phase;
     t->busy++;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct part *part = &t->parts[i];
         part->is_asked = true;
-        rc = repli_poll_prepare(repl, &part->poll, &t->arena, flags,
+        const bool summarizes = phase == PHASE_PREPARE && part->footprint.len;
+        part->poll.since_us = since_us;
+        rc = repli_poll_prepare(repl, &part->poll, &t->arena,
+                                flags | (summarizes ? REPLI_PREPARE_SUMMARY : 0u),
                                 phase == PHASE_PREPARE ? part->wanted : (struct base_slice){0},
-                                part->name);
+                                summarizes ? part->footprint : part->name);
     }
     t->busy--;
     if (rc == BASE_OK)
@@ -378,6 +384,18 @@ static struct part *part_of(struct transaction *t, const struct base_uuid *table
     return NULL;
 }
 
+static int put_footprints(struct transaction *t, const struct base_transaction *what)
+{
+    struct base_reader in = base_reader(what->footprint);
+    int rc = BASE_OK;
+    while (rc == BASE_OK && !what->keeps_timestamps && base_reader_left(&in)) {
+        struct base_mutation m;
+        struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
+        rc = part ? base_overwrite_make_footprint(&m, &t->arena, &part->footprint) : BASE_E_INVALID;
+    }
+    return rc;
+}
+
 /* Each read gets its rows. */
 static int show_rows(struct repl *repl, struct transaction *t, struct base_transaction *what,
                      struct base_err *err)
@@ -399,12 +417,28 @@ static int show_rows(struct repl *repl, struct transaction *t, struct base_trans
     return rc;
 }
 
-/* The parts' mutations, which are made later than all that was there, and the whole's names. */
+/* Gives the partition's mutation its timestamps (invariant 4). Where replicas did not summarize,
+ * the ballot orders the write after those that it has not seen. */
+static int assign_timestamps(struct transaction *t, struct part *part, int64_t commit_us,
+                             struct base_err *err)
+{
+    const struct base_overwrite rule = {.time = part->poll.table->options.transactional
+                                                    ? BASE_OVERWRITE_COMMIT_TIME
+                                                    : BASE_OVERWRITE_LATER_OF_BOTH,
+                                        .commit_us = commit_us,
+                                        .floor_us = (int64_t)part->poll.ballot - 1};
+    return repli_poll_raise(&part->poll, part->value, rule, &t->arena, &part->value, err);
+}
+
+/* Sets the value of each part: its mutation and the names of all partitions. */
 static int share_out(struct transaction *t, const struct base_transaction *what,
                      struct base_err *err)
 {
     struct base_reader in = base_reader(what->mutations);
+    const struct repl_ports *ports = &t->repl->ports;
     int rc = BASE_OK;
+    (void)ports->timestamp(ports->ctx); /* a commit uses two */
+    const int64_t commit_us = ports->timestamp(ports->ctx);
     for (size_t i = 0; i < t->part_count; i++) {
         t->parts[i].value = t->parts[i].name;
         t->parts[i].is_asked = t->parts[i].is_mine = true;
@@ -416,12 +450,12 @@ static int share_out(struct transaction *t, const struct base_transaction *what,
         if (!part)
             return base_err_set(err, BASE_E_INVALID,
                                 "a partition is written that was not named before");
-        int64_t newest = repli_poll_newest(&part->poll);
-        if (newest < (int64_t)part->poll.ballot - 1)
-            newest = (int64_t)part->poll.ballot - 1;
-        rc = repli_mutation_later(base_slice(start, (size_t)(in.p - start)), newest, &t->arena,
-                                  &part->value);
+        part->value = base_slice(start, (size_t)(in.p - start));
+        if (!what->keeps_timestamps)
+            rc = assign_timestamps(t, part, commit_us, err);
     }
+    if (rc != BASE_OK)
+        return rc;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct base_buf value;
         base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
@@ -733,6 +767,8 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
         rc = add_part(t, &what->partitions[i]);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
         rc = put_reads(t, what, &t->parts[i]);
+    if (rc == BASE_OK)
+        rc = put_footprints(t, what);
     if (rc != BASE_OK) {
         transaction_free(repl, t);
         return base_err_set(err, rc, "transaction: %s", base_err_words(rc));

@@ -31,7 +31,7 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     out->table_id = m.table_id;
     out->pkey = m.pkey;
     out->changes = !base_mutation_is_empty(&m);
-    if (base_reader_left(&in) == 0)
+    if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
         return true;
     out->transaction = base_slice(in.p, base_reader_left(&in));
     if (!base_get_raw(&in, sizeof out->id.b, &id) || !base_get_u8(&in, &flags) ||

@@ -16,8 +16,8 @@
  *  5. What the store may still read (the mutation, the command) lives in the condition or in what
  *     it answers.
  *  6. It reads when what several replicas decided before is written, as other reads do.
- *  7. What is written has later timestamps than what was found: coordinators' clocks differ, and
- *     what was acknowledged would not be there else. */
+ *  7. The mutation is raised above what it overwrites (base/row/overwrite/overwrite.h). That takes
+ *     a second read if the first one found recent data or did not cover the mutation. */
 #include "replication/write/write_private.h"
 
 #include <stdlib.h>
@@ -26,6 +26,7 @@
 #include "base/consistency.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
 #include "replication/replication.h"
@@ -39,7 +40,7 @@
 #define JUDGED_MAX 1024u
 #define AGAIN_NS (UINT64_C(5) * 1000000u)
 
-enum stage { STAGE_WAITING, STAGE_READING, STAGE_WRITING };
+enum stage { STAGE_WAITING, STAGE_READING, STAGE_RAISING, STAGE_WRITING };
 
 struct condition {
     struct repl_store_op store_op;
@@ -57,7 +58,9 @@ struct condition {
     struct base_schema *schema; /* holds the table */
     struct base_read cmd;
     struct repli_judgement judgement;
-    struct base_arena arena; /* cmd's slices */
+    struct base_mutation decoded; /* the mutation as it arrived */
+    int64_t since_us;             /* its oldest timestamp */
+    struct base_arena arena;      /* cmd's slices, and the raised mutation */
     size_t admitted;
 };
 struct queue {
@@ -83,8 +86,7 @@ struct judged {              /* a condition that was refused or applied */
     uint32_t generation;
     uint64_t id;
     bool refused;
-    int64_t newest_us; /* what it found */
-    uint64_t sum;      /* of the mutation as it was written */
+    uint64_t sum; /* of the mutation as it was written */
 };
 struct repli_conditional {
     struct judged judged[JUDGED_MAX]; /* by id, the latest */
@@ -116,9 +118,9 @@ static struct judged *judged_slot(struct repl *repl, const struct base_message *
                 ->judged[(base_get_le64(message->sender.b) ^ message->id) % JUDGED_MAX];
 }
 
-static void remember(struct repl *repl, const struct condition *c, bool refused, int64_t newest_us)
+static void remember(struct repl *repl, const struct condition *c, bool refused)
 {
-    struct judged j = {.refused = refused, .newest_us = newest_us};
+    struct judged j = {.refused = refused};
     j.sum = base_checksum(c->mutation.data, c->mutation.len);
     if (!c->in) {
         repl->writes->conditional->judged[j.sum % JUDGED_MAX] = j;
@@ -140,14 +142,13 @@ static const struct judged *judged_before(struct repl *repl, const struct condit
                : NULL;
 }
 
-/* Handles a condition that does not hold although its mutation is stored (invariant 4). Sets
- * *is_duplicate if this request wrote it. Returns INTERNAL if the writer has been forgotten. */
-static int identify_writer(struct repl *repl, struct condition *c, bool *is_duplicate)
+/* Handles a condition that does not hold although its mutation is stored (invariant 4). Returns
+ * INTERNAL if the writer has been forgotten, because it may have been this request. */
+static int identify_writer(struct repl *repl, struct condition *c)
 {
     const struct judged *all = repl->writes->conditional->judged;
     const uint64_t sum = base_checksum(c->mutation.data, c->mutation.len);
-    *is_duplicate = judged_before(repl, c) != NULL;
-    if (*is_duplicate || !c->in)
+    if (!c->in)
         return BASE_OK;
     for (size_t i = 0; i < JUDGED_MAX; i++)
         if (all[i].sum == sum && !all[i].refused)
@@ -202,7 +203,7 @@ static void condition_end(struct repl *repl, struct condition *c, int rc, bool a
         client_ended(repl, c->client, &verdict);
     } else if (rc == BASE_OK) {
         if (!applied)
-            remember(repl, c, true, BASE_TS_NONE);
+            remember(repl, c, true);
         reply(repl, c, applied);
     } else if (rc == BASE_E_TIMEOUT) {
         repl->stats.messages_expired++;
@@ -228,14 +229,29 @@ static void store_op_init(struct condition *c, enum repl_store_kind kind)
     c->store_op.done = ran;
 }
 
-static enum repl_answer submit_read(struct repl *repl, struct condition *c)
+/* Invariant 7. Runs where it may block, on the operation's own memory. */
+static int raise_mutation(struct repl_store_op *op, struct base_source *source,
+                          struct base_err *err)
+{
+    struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
+    struct base_slice summary;
+    const struct base_overwrite rule = {.summaries = &summary, .summary_count = 1};
+    const int rc =
+        base_overwrite_summarize(&c->decoded, source, c->since_us, &c->arena, &summary, err);
+    return rc == BASE_OK
+               ? base_overwrite_apply(c->judgement.mutation, &rule, &c->arena, &c->mutation, err)
+               : rc;
+}
+
+static enum repl_answer submit_read(struct repl *repl, struct condition *c, enum stage stage)
 {
     store_op_init(c, REPL_STORE_READ);
-    c->stage = STAGE_READING;
+    c->stage = stage;
     c->cmd.now_s = c->judgement.now_s = repli_now_s(repl);
-    c->cmd.epoch = repl_epoch(repl);
+    if (stage == STAGE_READING) /* the write belongs to the epoch of its condition */
+        c->cmd.epoch = repl_epoch(repl);
     c->store_op.cmd = &c->cmd;
-    c->store_op.consume = judge;
+    c->store_op.consume = stage == STAGE_READING ? judge : raise_mutation;
     return repli_store_submit(repl, &c->store_op);
 }
 
@@ -252,14 +268,6 @@ static enum repl_answer submit_write(struct repl *repl, struct condition *c)
     return repli_store_submit(repl, &c->store_op);
 }
 
-/* Invariant 7. */
-static int write_later(struct condition *c, int64_t newest_us)
-{
-    int rc = repli_mutation_later(c->mutation, newest_us, &c->arena, &c->mutation);
-    c->judgement.mutation = c->mutation;
-    return rc;
-}
-
 static void waited(struct repl *repl, struct repli_wait *wait)
 {
     run_queue(repl, BASE_CONTAINER(wait, struct condition, wait)->queue);
@@ -270,9 +278,11 @@ static void waited(struct repl *repl, struct repli_wait *wait)
 static enum repl_answer begin(struct repl *repl, struct condition *c)
 {
     const struct judged *before = judged_before(repl, c);
-    int rc = repli_now(repl) >= c->deadline_ns || (before && before->refused) ? BASE_E_TIMEOUT
-             : before ? write_later(c, before->newest_us) /* as what it wrote, then */
-                      : BASE_OK;
+    if (before && !before->refused) {
+        condition_end(repl, c, BASE_OK, true, false);
+        return REPL_DONE;
+    }
+    int rc = repli_now(repl) >= c->deadline_ns || before ? BASE_E_TIMEOUT : BASE_OK;
     if (repl->closing)
         rc = base_err_set(&c->store_op.err, BASE_E_CLOSED, "this node closes");
     else if (c->wait.is_late)
@@ -282,8 +292,21 @@ static enum repl_answer begin(struct repl *repl, struct condition *c)
         repl->decisions->read_waits(repl, &c->cmd, &c->wait))
         return REPL_PENDING;
     if (rc == BASE_OK)
-        return submit_read(repl, c);
+        return submit_read(repl, c, STAGE_READING);
     condition_end(repl, c, rc, false, false);
+    return REPL_DONE;
+}
+
+/* Continues after the reads, whose result is `rc`. */
+static enum repl_answer write_or_end(struct repl *repl, struct condition *c, int rc)
+{
+    if (rc == BASE_OK && c->epoch < repl->ring->fence)
+        rc = base_err_set(&c->store_op.err, BASE_E_STALE, "owners have changed meanwhile");
+    if (rc == BASE_OK && c->judgement.hold)
+        return submit_write(repl, c);
+    if (rc == BASE_OK && c->judgement.ours)
+        rc = identify_writer(repl, c);
+    condition_end(repl, c, rc, false, rc != BASE_OK && c->judgement.ours);
     return REPL_DONE;
 }
 
@@ -299,22 +322,17 @@ static enum repl_answer step(struct repl *repl, struct condition *c)
             condition_end(repl, c, rc, c->judgement.hold, false);
             return REPL_DONE;
         }
-        if (rc == BASE_OK && c->epoch < repl->ring->fence)
-            rc = base_err_set(&c->store_op.err, BASE_E_STALE, "owners have changed meanwhile");
-        bool writes = c->judgement.hold;
-        if (rc == BASE_OK && writes) {
-            rc = write_later(c, c->judgement.newest_us);
-            remember(repl, c, false, c->judgement.newest_us);
-        } else if (rc == BASE_OK && c->judgement.ours) {
-            rc = identify_writer(repl, c, &writes);
-        }
-        if (rc == BASE_OK && writes)
-            return submit_write(repl, c);
-        condition_end(repl, c, rc, false, rc != BASE_OK && c->judgement.ours);
-        return REPL_DONE;
+        if (rc != BASE_OK || !c->judgement.hold ||
+            !repli_conditional_may_conflict(&c->decoded, c->judgement.newest_us, &c->since_us))
+            return write_or_end(repl, c, rc);
+        rc = base_overwrite_find_slices(&c->decoded, 1, &c->arena, &c->cmd.slices);
+        return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING) : write_or_end(repl, c, rc);
+    case STAGE_RAISING:
+        return write_or_end(repl, c, rc);
     case STAGE_WRITING:
         break;
     }
+    remember(repl, c, rc != BASE_OK);
     /* Of the store's failures only these may leave something behind (lsm/lsm.h). */
     condition_end(repl, c, rc, rc == BASE_OK, rc == BASE_E_IO || rc == BASE_E_INTERNAL);
     return REPL_DONE;
@@ -370,6 +388,7 @@ static bool read_condition(struct repl *repl, struct condition *c, int *rc, stru
         return false;
     c->durable = keyspace->durable_writes;
     c->nothing = base_mutation_is_empty(&m);
+    c->decoded = m;
     c->epoch = repl_epoch(repl);
     c->schema = base_schema_acquire(repl->schema);
     c->cmd.table_id = m.table_id;

@@ -77,22 +77,12 @@ static bool holds_mutation(const struct repli_judgement *j, const struct base_pa
     return any;
 }
 
-int repli_mutation_later(struct base_slice mutation, int64_t newest_us, struct base_arena *arena,
-                         struct base_slice *out)
+bool repli_conditional_may_conflict(const struct base_mutation *m, int64_t newest_us,
+                                    int64_t *since_us)
 {
-    struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
-    struct base_buf later;
-    int64_t oldest, newest;
-    *out = mutation;
-    if (!base_mutation_decode(&in, &m) || !base_mutation_times(&m, &oldest, &newest))
-        return BASE_E_CORRUPT;
-    if (oldest > newest_us || newest_us == INT64_MAX)
-        return BASE_OK;
-    base_buf_init_in_arena(&later, arena, SIZE_MAX / 2);
-    int rc = base_mutation_put_after(&later, &m, newest_us, arena);
-    *out = base_buf_view(&later);
-    return rc;
+    int64_t own_newest_us;
+    (void)base_mutation_times(m, since_us, &own_newest_us); /* the mutation has been checked */
+    return newest_us >= *since_us || m->range_count || !base_deletion_is_none(m->deletion);
 }
 
 /* The rows. */

@@ -5,6 +5,7 @@
 #include "base/arena.h"
 
 struct base_err;
+struct base_mutation;
 struct base_source;
 struct base_table;
 
@@ -24,9 +25,9 @@ struct repli_judgement {
 BASE_MUST int repli_conditional_judge(struct repli_judgement *j, struct base_source *source,
                                       struct base_err *err);
 
-/* The mutation with timestamps above `newest_us`, in the arena if they had to move: what is decided
- * later wins, whatever clocks say. As it is where nothing can be above. CORRUPT, NOMEM. */
-BASE_MUST int repli_mutation_later(struct base_slice mutation, int64_t newest_us,
-                                   struct base_arena *arena, struct base_slice *out);
+/* Returns true if `m` may overwrite data at or after its own timestamps, given that the newest
+ * timestamp in its rows is `newest_us`. Sets *since_us for base_overwrite_summarize. */
+bool repli_conditional_may_conflict(const struct base_mutation *m, int64_t newest_us,
+                                    int64_t *since_us);
 
 #endif

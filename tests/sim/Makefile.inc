@@ -92,9 +92,11 @@ tests_sim_libcluster_la_SOURCES = \
 	tests/sim/cluster_regroup.c \
 	tests/sim/cluster_regroup.h \
 	tests/sim/cluster_replicas.c \
+	tests/sim/cluster_time.c \
 	tests/sim/cluster_world.c \
 	tests/sim/cluster_world.h \
 	tests/sim/workload/counters.c \
+	tests/sim/workload/ordering.c \
 	tests/sim/workload/registers.c \
 	tests/sim/workload/schema.c \
 	tests/sim/workload/transactions.c \

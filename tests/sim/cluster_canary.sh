@@ -25,6 +25,7 @@ caught no_promise 310 10 recover
 caught not_accepted 1 40 registers
 caught purge 1 5 away
 caught void 1 20 left_out
+caught reserved_time 1 10
 caught local_serial 1 40
 caught counted_twice 1 10
 caught view_update 1 20

@@ -47,7 +47,7 @@ void cf_options_print(const struct cf_options *o, FILE *out)
     for (size_t i = 0; i < CF_KINDS; i++)
         if (o->allowed[i])
             fprintf(out, " %s", names[i]);
-    fprintf(out, "%s\n", cf_any(o) ? "" : " none");
+    fprintf(out, "%s\n", !cf_any(o) ? " none" : o->quick_restarts ? ", quick restarts" : "");
 }
 
 bool cf_any(const struct cf_options *o)
@@ -70,6 +70,11 @@ static uint64_t draw_duration(struct cf_faults *f)
     return 10 * CLUSTER_MS + cluster_draw_ns(f->w, f->options.lasts_max_ns);
 }
 
+static uint64_t draw_downtime(struct cf_faults *f)
+{
+    return f->options.quick_restarts ? cluster_draw_ns(f->w, 500 * CLUSTER_MS) : draw_duration(f);
+}
+
 static void disk_heals(struct cluster_node *node)
 {
     if (!node->fs)
@@ -87,6 +92,13 @@ static void comes_back(struct cluster_world *w, struct cluster_event *event)
     struct base_err err;
     if (node->paused)
         cluster_node_resume(node);
+    const uint64_t wait_ns = n->faults->options.quick_restarts && !cluster_node_is_up(node)
+                                 ? cluster_timestamps_get_wait_ns(node)
+                                 : 0;
+    if (wait_ns) {
+        cluster_post(w, event, NULL, wait_ns, comes_back);
+        return;
+    }
     if (cluster_node_is_up(node) || cluster_node_start(node, &err))
         return;
     disk_heals(node); /* the next start finds a disk that works */
@@ -111,7 +123,7 @@ static void stopping(struct cluster_world *w, struct cluster_event *event)
     }
     cl_node_ends(n->faults->load, node);
     cluster_node_stop(node);
-    cluster_post(w, event, NULL, draw_duration(n->faults), comes_back);
+    cluster_post(w, event, NULL, draw_downtime(n->faults), comes_back);
 }
 
 static void stop(struct cf_faults *f, struct cluster_node *node)
@@ -158,7 +170,7 @@ static bool take_down(struct cf_faults *f, enum cf_kind kind)
         cluster_node_pause(node);
     else
         cl_kill(f->load, node, kind == CF_power);
-    cluster_post(f->w, &f->nodes[node->index].event, NULL, draw_duration(f), comes_back);
+    cluster_post(f->w, &f->nodes[node->index].event, NULL, draw_downtime(f), comes_back);
     return true;
 }
 

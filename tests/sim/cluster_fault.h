@@ -34,6 +34,7 @@ struct cf_options {
     uint64_t lasts_max_ns;
     unsigned down_max; /* nodes that are down or paused at one time */
     uint64_t jump_max_us;
+    bool quick_restarts; /* a process that ends is started again within half a second */
     /* of new entries of the log: who has it first is killed, and another, which comes back at
      * once */
     unsigned at_entry_percent;

@@ -222,6 +222,8 @@ static struct effect effect_of(const struct cm_write *w, unsigned atom)
     case CM_ROW:
         e.any = in_rows && (which == 0 ? w->liveness : w->value[which - 1] != 0);
         e.value = e.any && which > 0 ? w->value[which - 1] : 0;
+        if (e.any && which > 0 && w->cell_ts[which - 1])
+            e.ts = w->cell_ts[which - 1];
         break;
     }
     e.ttl = e.deletion ? 0 : w->ttl;
@@ -258,7 +260,9 @@ static bool is_gone(const struct effect *e, int64_t now_s)
 /* Is it a conditional write of the atom whose timestamp may be greater than we know? */
 static bool is_open(const struct cm_write *w, unsigned atom)
 {
-    return w->ts_open && w->op->outcome != CM_REFUSED && effect_of(w, atom).any;
+    const unsigned which = atom ? (atom - 1) % 3 : 0;
+    return w->ts_open && w->op->outcome != CM_REFUSED && effect_of(w, atom).any &&
+           (which == 0 || !w->cell_ts[which - 1]);
 }
 
 static bool may_be_truncated(const struct cm_table *t, const struct cm_op *op)
@@ -283,10 +287,9 @@ static void learn_timestamps(struct cm_table *t, unsigned partition, const struc
         for (unsigned which = 1; w->ts_open && which < 3; which++) {
             const struct cm_observed *o = &view->atoms[cm_atom(w->row_lo, which)];
             if (!o->present || !w->value[which - 1] || o->value != w->value[which - 1] ||
-                o->ts < w->ts)
+                o->ts < w->ts || w->cell_ts[which - 1])
                 continue;
-            w->ts = o->ts;
-            w->ts_open = false;
+            w->cell_ts[which - 1] = o->ts;
         }
 }
 
@@ -384,7 +387,8 @@ static bool may_be_gone(const struct judge *j)
     for (const struct cm_write *w = j->table->partitions[j->partition].writes; w; w = w->next) {
         struct effect e = effect_of(w, j->atom);
         if (e.any && w->op->outcome != CM_REFUSED && is_gone(&e, j->model->latest_s) &&
-            compare(&e, &j->least) > 0 && !must_be_truncated(w->op, j->read))
+            (compare(&e, &j->least) > 0 || is_open(w, j->atom)) &&
+            !must_be_truncated(w->op, j->read))
             return true;
     }
     return false;

@@ -81,7 +81,8 @@ struct cm_write {
     struct cm_op *op;
     enum cm_kind kind;
     int64_t ts;
-    bool ts_open;            /* of a conditional write: or a later one, until a read has shown it */
+    bool ts_open;            /* a conditional write: each atom may have a later timestamp */
+    int64_t cell_ts[2];      /* then the timestamps of a and b, once a read has shown them; or 0 */
     unsigned row_lo, row_hi; /* both included */
     bool liveness;
     /* ROW: a, b; 0: not written. STATIC: [0]. DELETE_CELL: not 0 where it is deleted */

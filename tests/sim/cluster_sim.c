@@ -415,6 +415,7 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
 static enum wl_kind get_canary_workload(enum cluster_canary canary)
 {
     return canary == CLUSTER_CANARY_LOCAL_SERIAL    ? WL_REGISTERS
+           : canary == CLUSTER_CANARY_RESERVED_TIME ? WL_ORDERING
            : canary == CLUSTER_CANARY_COUNTED_TWICE ? WL_COUNTERS
            : canary == CLUSTER_CANARY_VIEW_UPDATE   ? WL_VIEWS
            : canary == CLUSTER_CANARY_HALF_COMMIT   ? WL_TRANSACTIONS
@@ -455,6 +456,29 @@ static void draw_corruption(struct run *r, const struct settings *s, uint64_t se
                                   : !is_regression(seed) && rng_one_in(&rng, 2);
     if (wanted && r->scene == SCENE_NONE && !r->prompt && !r->load.alters && !is_calm(r))
         r->corrupt_every_ns = (100 + rng_below(&rng, 1000)) * CLUSTER_MS;
+}
+
+/* The ordering workload needs correct clocks. Most of its runs restart nodes often and quickly. */
+static void draw_clocks(struct run *r, const struct settings *s, uint64_t seed)
+{
+    struct rng rng = rng_seeded(seed ^ 0x636c6f636b73);
+    struct wl_options *o = &r->workloads;
+    unsigned others = 0;
+    for (enum wl_kind kind = 0; kind < WL_KINDS; kind++)
+        others += o->enabled[kind] && kind != WL_ORDERING;
+    if (others && rng_one_in(&rng, 2)) /* the other workloads must meet wrong clocks too */
+        o->enabled[WL_ORDERING] = false;
+    if (!o->enabled[WL_ORDERING]) {
+        r->faults.quick_restarts = !s->canary && !is_regression(seed) && rng_one_in(&rng, 6);
+        return;
+    }
+    r->world.skew_max_us = r->world.drift_ppm = 0;
+    r->world.exact_clocks = true;
+    r->faults.allowed[CF_clock_jump] = false;
+    if (r->prompt || (!s->canary && rng_one_in(&rng, 4)))
+        return;
+    r->faults.quick_restarts = r->faults.allowed[CF_kill] = r->faults.allowed[CF_stop] = true;
+    r->faults.every_max_ns = (500 + rng_below(&rng, 3000)) * CLUSTER_MS;
 }
 
 /* One partition's key is as long as can be, and is in each of its messages: fewer of them, so that
@@ -515,6 +539,7 @@ static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
     if (seed % 64 == 19 && r->scene != SCENE_AWAY && r->scene != SCENE_LEFT_OUT)
         draw_long_key(r);
     draw_workloads(r, s, seed);
+    draw_clocks(r, s, seed);
     draw_corruption(r, s, seed);
     r->load.clients += r->workloads.clients;
 }

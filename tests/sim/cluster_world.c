@@ -25,10 +25,10 @@
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",     "early_ack",  "no_promise",   "no_repair",     "hints_dropped",  "tombstone",
-    "batchlog", "index",      "silence",      "one_partition", "repaired_early", "not_accepted",
-    "purge",    "void",       "local_serial", "counted_twice", "view_update",    "half_commit",
-    "truncate", "no_refetch", "old_epoch",    "pending",       "read_early",
+    "none",        "early_ack", "no_promise",    "no_repair",     "hints_dropped",  "tombstone",
+    "batchlog",    "index",     "silence",       "one_partition", "repaired_early", "not_accepted",
+    "purge",       "void",      "reserved_time", "local_serial",  "counted_twice",  "view_update",
+    "half_commit", "truncate",  "no_refetch",    "old_epoch",     "pending",        "read_early",
 };
 
 void *cluster_must(void *p)
@@ -220,13 +220,6 @@ void cluster_node_sync_clock(struct cluster_node *node)
 static uint64_t mono_of(struct cluster_node *node)
 {
     return base_clock_mono(&node->clock.base).ns;
-}
-
-int64_t cluster_node_timestamp(struct cluster_node *node)
-{
-    int64_t wall = base_clock_wall(&node->clock.base).us;
-    node->timestamp_us = wall > node->timestamp_us ? wall : node->timestamp_us + 1;
-    return node->timestamp_us;
 }
 
 static void alarm_fired(struct cluster_world *w, struct cluster_event *event)
@@ -473,6 +466,7 @@ bool cluster_node_start(struct cluster_node *node, struct base_err *err)
     BASE_ASSERT(node->state == CLUSTER_NODE_DOWN && !node->paused);
     cluster_node_sync_clock(node);
     base_err_clear(err);
+    cluster_timestamps_open(node);
     node->power_off = false;
     node->generation++;
     take_program(node);
@@ -523,6 +517,7 @@ void cluster_node_stop(struct cluster_node *node)
     cluster_node_sync_clock(node);
     trace_add(&w->trace, "stop", node->address, w->now_ns, 0, (struct base_slice){0});
     process_end(node, false);
+    cluster_timestamps_close(node);
 }
 
 void cluster_node_pause(struct cluster_node *node)

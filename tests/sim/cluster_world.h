@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/timestamp/timestamp.h"
 #include "catalog/catalog.h"
 #include "lsm/lsm.h"
 #include "replication/replication.h"
@@ -86,6 +87,7 @@ enum cluster_canary {
     CLUSTER_CANARY_NOT_ACCEPTED,   /* an acceptor forgets at a restart what it has accepted */
     CLUSTER_CANARY_PURGE,          /* deletions are forgotten although somebody has not seen them */
     CLUSTER_CANARY_VOID,           /* who was left out keeps the rows that it had */
+    CLUSTER_CANARY_RESERVED_TIME,  /* a start continues at once from the durable timestamp limit */
     CLUSTER_CANARY_LOCAL_SERIAL,   /* two data centres change one register at LOCAL_SERIAL */
     CLUSTER_CANARY_COUNTED_TWICE,  /* a counter increment is sent twice */
     CLUSTER_CANARY_VIEW_UPDATE,    /* replicas of a view acknowledge updates without storing them */
@@ -120,6 +122,7 @@ struct cluster_options {
     /* clocks */
     uint64_t skew_max_us; /* of wall clocks, each way */
     unsigned drift_ppm;
+    bool exact_clocks;         /* timestamps come from the time of the world */
     struct repl_config config; /* timeouts and limits; what names a node is filled in */
     enum cluster_canary canary;
     /* planted mistake: after a crash a node counts on under the host it had */
@@ -157,8 +160,8 @@ struct cluster_node {
     struct sim_clock clock;
     uint64_t clock_at_ns; /* the world's time when the clock was last moved */
     int64_t drift_rest;
-    /* the last given out; kept over restarts, as node/core/timestamp.c keeps a floor */
-    int64_t timestamp_us;
+    _Atomic int64_t timestamp_us; /* the last one that was issued */
+    struct base_timestamp_limits timestamp_limits;
     uint32_t generation;
     struct base_uuid counter_host; /* of the last clean stop, as node/own.c keeps it */
     struct base_versions versions; /* of the program that the next start runs */
@@ -254,6 +257,11 @@ static inline bool cluster_node_is_up(const struct cluster_node *node)
  * event. */
 void cluster_node_sync_clock(struct cluster_node *node);
 int64_t cluster_node_timestamp(struct cluster_node *node);
+/* Returns how long a start of the node would now wait for reserved timestamps. */
+uint64_t cluster_timestamps_get_wait_ns(struct cluster_node *node);
+/* Called at a start, and at a clean stop. */
+void cluster_timestamps_open(struct cluster_node *node);
+void cluster_timestamps_close(struct cluster_node *node);
 
 /* One event; false when there is none. */
 bool cluster_step(struct cluster_world *w);

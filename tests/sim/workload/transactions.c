@@ -134,7 +134,13 @@ static void start_transaction(struct wl_client *client, void *model)
             .table = base_schema_table_by_id(base->schema, cmd->table_id), .cmd = cmd};
         r->partitions[i] = (struct base_transaction_partition){cmd->table_id, cmd->pkey};
     }
-    r->what = (struct base_transaction){.reads = r->reads,
+    base->write.what.mutation_count = 0;
+    for (int i = 0; i < r->model.count; i++)
+        write_account(r, i, 0);
+    struct base_slice footprint;
+    CL_OK(base_arena_copy(&base->arena, base_buf_view(&base->bytes), &footprint));
+    r->what = (struct base_transaction){.footprint = footprint,
+                                        .reads = r->reads,
                                         .read_count = (size_t)r->model.count,
                                         .partitions = r->partitions,
                                         .partition_count = (size_t)r->model.count,

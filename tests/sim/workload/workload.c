@@ -12,10 +12,8 @@
 #define FINAL_ATTEMPTS_MAX 50
 
 const struct wl_workload *const wl_workloads[WL_KINDS] = {
-    [WL_REGISTERS] = &wl_registers,
-    [WL_COUNTERS] = &wl_counters,
-    [WL_VIEWS] = &wl_views,
-    [WL_TRANSACTIONS] = &wl_transactions,
+    [WL_REGISTERS] = &wl_registers,       [WL_COUNTERS] = &wl_counters, [WL_VIEWS] = &wl_views,
+    [WL_TRANSACTIONS] = &wl_transactions, [WL_ORDERING] = &wl_ordering,
 };
 
 /* Lifecycle. */

@@ -53,8 +53,8 @@ struct wl_workload {
     void (*tear_down)(struct wl_run *run);
 };
 
-enum wl_kind { WL_REGISTERS, WL_COUNTERS, WL_VIEWS, WL_TRANSACTIONS, WL_KINDS };
-extern const struct wl_workload wl_registers, wl_counters, wl_views, wl_transactions;
+enum wl_kind { WL_REGISTERS, WL_COUNTERS, WL_VIEWS, WL_TRANSACTIONS, WL_ORDERING, WL_KINDS };
+extern const struct wl_workload wl_registers, wl_counters, wl_views, wl_transactions, wl_ordering;
 extern const struct wl_workload *const wl_workloads[WL_KINDS];
 
 struct wl_options {

@@ -343,12 +343,13 @@ END_TEST
 START_TEST(the_floor_moves_ahead_in_time)
 {
     struct nodei_bulletin *t = fixture.node->bulletin;
-    int64_t first = node_timestamp(fixture.node), limit = atomic_load(&t->limit_us);
+    _Atomic int64_t *durable = &fixture.node->timestamps.durable_us;
+    int64_t first = node_timestamp(fixture.node), limit = atomic_load(durable);
     ck_assert_int_ge(limit, first + 5000000);
     atomic_store(&t->last_us, limit - 1000000); /* nine seconds later */
     ck_assert_int_lt(node_timestamp(fixture.node), limit);
-    UNTIL(atomic_load(&t->limit_us) != limit, "the floor stays");
-    ck_assert_int_ge(atomic_load(&t->limit_us), limit + 8000000);
+    UNTIL(atomic_load(durable) != limit, "the floor stays");
+    ck_assert_int_ge(atomic_load(durable), limit + 8000000);
 }
 END_TEST
 

@@ -92,6 +92,59 @@ START_TEST(two_exchanges)
 }
 END_TEST
 
+/* A replica that has just started refuses ballots below its reservation. */
+START_TEST(level_all_after_a_restart)
+{
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3});
+    wt_start_all();
+    ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK);
+    cluster_run(&w, 100 * CLUSTER_MS);
+    cluster_node_kill(&w.nodes[2], false);
+    wt_start(2);
+    wt_settle();
+    begin_cas(&t, 0, 2, NULL, "b", BASE_CL_ALL);
+    ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
+    ck_assert_str_eq(wt_look(2, 2, BASE_CL_ONE), "b");
+    wt_write_fini(&t);
+    wt_end();
+}
+END_TEST
+
+static void slow_links(struct cluster_options *o)
+{
+    o->delay_max_ns = 150 * CLUSTER_MS; /* longer than a lease, so that rounds interleave */
+    o->config.conditional_timeout_ns = 20 * CLUSTER_S;
+}
+
+/* Requests with the same values and the same timestamp are still different requests. */
+START_TEST(identical_proposals_have_one_winner)
+{
+    struct wt_write t[3];
+    wt_init(
+        &(struct wt_options){.nodes = 3, .rf = 3, .seed = (uint64_t)_i + 1, .tune = slow_links});
+    wt_start_all();
+    for (int k = 0; k < 40; k++) {
+        const int64_t ts = cluster_node_timestamp(&w.nodes[0]);
+        unsigned winners = 0;
+        for (size_t i = 0; i < BASE_COUNT(t); i++) {
+            wt_write_init(&t[i], BASE_CL_QUORUM);
+            wt_add(&t[i], i, k, 1, "same", ts);
+            ck_assert_int_eq(registers_put_condition(&t[i].condition, ckey_of(1), 3, ""), BASE_OK);
+            t[i].write.what.condition = base_buf_view(&t[i].condition);
+            wt_begin(&t[i], i);
+            cluster_run(&w, cluster_draw_ns(&w, 200 * CLUSTER_MS));
+        }
+        for (size_t i = 0; i < BASE_COUNT(t); i++) {
+            winners += wt_finish(&t[i]) == BASE_OK;
+            wt_write_fini(&t[i]);
+        }
+        ck_assert_uint_le(winners, 1);
+    }
+    wt_end();
+}
+END_TEST
+
 #define RACERS 100
 
 static void patient(struct cluster_options *o)
@@ -421,6 +474,8 @@ int main(void)
     tcase_set_timeout(hand, 120);
     tcase_add_test(hand, one_after_the_other);
     tcase_add_test(hand, two_exchanges);
+    tcase_add_test(hand, level_all_after_a_restart);
+    tcase_add_loop_test(hand, identical_proposals_have_one_winner, 0, 10);
     TCase *races = tcase_create("races");
     tcase_set_timeout(races, 120);
     tcase_add_loop_test(races, race, 0, 5);

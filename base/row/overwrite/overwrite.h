@@ -1,0 +1,74 @@
+/* The timestamp rule for read-modify-write operations: lightweight transactions, transactions and
+ * writes to transactional tables (docs/cql.md, "Write timestamps").
+ *
+ * Each cell, row marker and tombstone of a mutation is raised just above the stored data that it
+ * overwrites or that would shadow it, and above nothing else. The work has two steps, so that they
+ * can run on different nodes: a replica summarizes the stored timestamps, and the writer applies
+ * the rule to the summaries of one or more replicas.
+ *
+ * A summary is an encoded mutation of the same partition that is never written. Its cells have no
+ * values, and each range or partition deletion of the write appears as a deletion with the newest
+ * timestamp under it. It omits everything older than the write, so with correct clocks it is empty.
+ *
+ * All functions are pure. Results live in `arena` or borrow from the arguments. */
+#ifndef BASE_ROW_OVERWRITE_OVERWRITE_H
+#define BASE_ROW_OVERWRITE_OVERWRITE_H
+
+#include "base/row/merge.h"
+#include "base/row/mutation.h"
+
+struct base_arena;
+
+/* Sets *out to the slices that cover the rows and deletions of `count` mutations of one partition.
+ * Returns CORRUPT or NOMEM. */
+BASE_MUST int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
+                                         struct base_arena *arena, struct base_slices *out);
+
+/* Sets *out to a small mutation that names the same rows and ranges as `m`, and can stand in for it
+ * in base_overwrite_summarize. Returns CORRUPT or NOMEM. */
+BASE_MUST int base_overwrite_make_footprint(const struct base_mutation *m, struct base_arena *arena,
+                                            struct base_slice *out);
+
+/* Summarizes the data at or after `since_us` that `m` would overwrite. `stored` yields the slices
+ * of base_overwrite_find_slices in ascending order with their tombstones, and stays the caller's.
+ * Memory does not grow with the number of rows under a deletion. *out is empty if there is no such
+ * data. Returns CORRUPT, NOMEM, LIMIT, or the error of the source. */
+BASE_MUST int base_overwrite_summarize(const struct base_mutation *m, struct base_source *stored,
+                                       int64_t since_us, struct base_arena *arena,
+                                       struct base_slice *out, struct base_err *err);
+
+/* The timestamps from which a mutation starts before it is raised. A commit uses two: tombstones of
+ * partitions, ranges, rows and collections get commit_us - 1, and the rest gets commit_us. */
+enum base_overwrite_time {
+    BASE_OVERWRITE_OWN_TIME,      /* its own: a lightweight transaction */
+    BASE_OVERWRITE_COMMIT_TIME,   /* those of the commit: a transactional table */
+    BASE_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
+};
+struct base_overwrite {
+    enum base_overwrite_time time;
+    int64_t commit_us;                  /* ignored for BASE_OVERWRITE_OWN_TIME */
+    const struct base_slice *summaries; /* one for each replica; each may be empty */
+    size_t summary_count;
+    /* For replicas that cannot summarize: everything is raised above floor_us. */
+    bool has_floor;
+    int64_t floor_us;
+};
+
+/* Sets *out to the encoded `mutation` with the rule applied. Data that the mutation itself deletes
+ * is left out. Returns INVALID if a value would have to be raised above INT64_MAX, CORRUPT, NOMEM
+ * or LIMIT. */
+BASE_MUST int base_overwrite_apply(struct base_slice mutation, const struct base_overwrite *rule,
+                                   struct base_arena *arena, struct base_slice *out,
+                                   struct base_err *err);
+
+/* Reads `source` to its end and sets the least and the greatest timestamp in it, or INT64_MAX and
+ * BASE_TS_NONE if it is empty. Returns CORRUPT or the error of the source. */
+BASE_MUST int base_overwrite_find_times(struct base_source *source, int64_t *oldest,
+                                        int64_t *newest, struct base_err *err);
+
+/* Replaces *source with a source that adds `shift_us` (> 0) to every timestamp, up to INT64_MAX.
+ * This shows a transaction its buffered writes above the stored data, where its commit will put
+ * them. The new source owns the old one. Returns NOMEM and leaves *source unchanged on failure. */
+BASE_MUST int base_overwrite_shift(struct base_source **source, uint64_t shift_us);
+
+#endif

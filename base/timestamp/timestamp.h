@@ -1,0 +1,73 @@
+/* Server-assigned write timestamps: microseconds since 1970 that strictly increase on one node,
+ * also across restarts and when the clock steps back (docs/decisions/0043).
+ *
+ * Before a node issues a timestamp it records a limit above it in two places:
+ *  - The short limit is at most BASE_TIMESTAMP_SHORT_US ahead. It is not synced, so it is valid
+ *    after a crash of the process, but not after one of the machine.
+ *  - The durable limit is at most BASE_TIMESTAMP_DURABLE_US beyond the short one, and is synced.
+ * A start waits until the clock has passed the tightest valid limit, so a reservation never shows
+ * in a timestamp. A limit that is further ahead than its reservation proves that the clock has
+ * stepped back. Timestamps then continue from the limit at once.
+ *
+ * These functions only decide. The caller stores the limits and waits (node/core/timestamp.c). */
+#ifndef BASE_TIMESTAMP_TIMESTAMP_H
+#define BASE_TIMESTAMP_TIMESTAMP_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define BASE_TIMESTAMP_SHORT_US INT64_C(100000)
+#define BASE_TIMESTAMP_DURABLE_US INT64_C(10000000)
+
+/* Issues the timestamp after *last_us for a clock that reads `wall_us`. Thread-safe. The caller may
+ * use it once both limits are greater. */
+static inline int64_t base_timestamp_next(_Atomic int64_t *last_us, int64_t wall_us)
+{
+    int64_t last = atomic_load(last_us), next;
+    do {
+        next = wall_us > last ? wall_us : last + 1;
+    } while (!atomic_compare_exchange_weak(last_us, &last, next));
+    return next;
+}
+
+/* Returns the short limit to record before `ts` is used. */
+static inline int64_t base_timestamp_reserve_short(int64_t ts)
+{
+    return ts + BASE_TIMESTAMP_SHORT_US;
+}
+
+/* Returns the durable limit that should be on disk while the short limit is `short_us`. This is
+ * `durable_us`, the current one, until half of its reservation is used up. */
+static inline int64_t base_timestamp_reserve_durable(int64_t short_us, int64_t durable_us)
+{
+    return short_us > durable_us - BASE_TIMESTAMP_DURABLE_US / 2
+               ? short_us + BASE_TIMESTAMP_DURABLE_US
+               : durable_us;
+}
+
+/* What an earlier run has recorded. A clean stop sets both limits to its last timestamp plus 1. */
+struct base_timestamp_limits {
+    int64_t durable_us; /* 0: none */
+    int64_t short_us;
+    bool has_short; /* it was written since the machine booted */
+};
+struct base_timestamp_start {
+    int64_t last_us; /* timestamps continue after this one */
+    int64_t wait_us; /* how long to wait before the first one; may be 0 */
+};
+/* Decides how a node resumes when its clock reads `wall_us`. */
+static inline struct base_timestamp_start base_timestamp_resume(struct base_timestamp_limits limits,
+                                                                int64_t wall_us)
+{
+    /* A release without short limits may have moved the durable one since. */
+    const bool is_short =
+        limits.has_short && limits.durable_us <= limits.short_us + BASE_TIMESTAMP_DURABLE_US;
+    const int64_t limit_us = is_short ? limits.short_us : limits.durable_us;
+    const int64_t reserved_us =
+        BASE_TIMESTAMP_SHORT_US + (is_short ? 0 : BASE_TIMESTAMP_DURABLE_US);
+    const bool waits = limit_us > wall_us && limit_us <= wall_us + reserved_us;
+    return (struct base_timestamp_start){limit_us, waits ? limit_us - wall_us : 0};
+}
+
+#endif

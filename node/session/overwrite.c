@@ -1,0 +1,242 @@
+/* Applies the timestamp rule of base/row/overwrite/overwrite.h for a session: to the commits and
+ * conditional writes of a standalone store, and to writes that wait in a transaction's buffer. */
+#include "base/row/overwrite/overwrite.h"
+#include "base/consistency.h"
+#include "base/row/read.h"
+#include "base/row/transaction.h"
+#include "base/schema/schema.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/session/backend.h"
+#include "node/session/pages.h"
+#include "node/session/session.h"
+#include "replication/read/page.h"
+
+static int describe_failure(int rc, struct base_err *err)
+{
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "assign write timestamps: %s", base_err_words(rc));
+}
+
+int64_t nodei_take_commit_time(struct node *node)
+{
+    (void)node_timestamp(node); /* a commit uses two */
+    return node_timestamp(node);
+}
+
+/* Summarizes what the session sees of the data that `m` overwrites. */
+static int read_summary(struct node_session *session, const struct base_table *table,
+                        const struct base_mutation *m, int64_t since_us, int consistency,
+                        struct base_arena *arena, struct base_slice *out, struct base_err *err)
+{
+    struct base_read cmd = BASE_READ_INIT;
+    const struct nodei_backend *backend;
+    cmd.table_id = m->table_id;
+    cmd.epoch = node_schema_epoch(session->node);
+    cmd.pkey = m->pkey;
+    cmd.now_s = node_now_s(session->node);
+    int rc = describe_failure(base_overwrite_find_slices(m, 1, arena, &cmd.slices), err);
+    if (rc != BASE_OK)
+        return rc;
+    do {
+        struct nodei_stream stream = {.raw = true};
+        backend = session->node->backend;
+        rc = backend->read(session, table, &cmd, consistency, &stream, err);
+        if (rc == BASE_OK)
+            rc = base_overwrite_summarize(m, stream.source, since_us, arena, out, err);
+        if (stream.source)
+            stream.source->ops->close(stream.source);
+        nodei_pages_free(stream.pages);
+    } while (rc == BASE_E_CLOSED && backend != session->node->backend);
+    return rc;
+}
+
+/* Replaces *mutation with the result of the rule. */
+static int raise_mutation(struct node_session *session, const struct base_table *table,
+                          struct base_overwrite rule, int consistency, struct base_arena *arena,
+                          struct base_slice *mutation, struct base_err *err)
+{
+    struct base_reader in = base_reader(*mutation);
+    struct base_mutation m;
+    struct base_slice summary = {0};
+    int64_t since_us, newest_us;
+    if (!base_mutation_decode(&in, &m) || !base_mutation_times(&m, &since_us, &newest_us))
+        return describe_failure(BASE_E_CORRUPT, err);
+    if (rule.time != BASE_OVERWRITE_OWN_TIME)
+        since_us = rule.commit_us - 1;
+    rule.summaries = &summary;
+    rule.summary_count = 1;
+    const int rc = read_summary(session, table, &m, since_us, consistency, arena, &summary, err);
+    return rc == BASE_OK ? base_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
+}
+
+int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
+                             const struct base_write *what, struct base_err *err)
+{
+    const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME};
+    struct base_write raised = *what;
+    struct base_arena arena;
+    int rc = BASE_OK;
+    base_arena_init(&arena);
+    raised.condition = (struct base_slice){0};
+    if (!table->options.transactional && !session->node->backend->judges_remotely)
+        rc = raise_mutation(session, table, rule,
+                            what->consistency == BASE_CL_ANY ? BASE_CL_ONE : what->consistency,
+                            &arena, &raised.mutations, err);
+    if (raised.mutations.data != what->mutations.data)
+        raised.bytes = NULL;
+    if (rc == BASE_OK)
+        rc = node_write(session, table, &raised, NULL, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+/* Commits. */
+
+struct commit {
+    struct node_session *session;
+    struct base_schema *schema;
+    bool is_serializable; /* it reads or writes a transactional table */
+    int64_t commit_us;
+    struct base_transaction_partition *read; /* sorted */
+    size_t read_count;
+};
+
+static bool is_transactional(const struct base_schema *schema, struct base_uuid table_id)
+{
+    const struct base_table *table = base_schema_table_by_id(schema, table_id);
+    return table && table->options.transactional;
+}
+
+static int list_reads(struct commit *c, const struct base_transaction *t, struct base_arena *arena)
+{
+    c->read = base_arena_alloc(arena, (t->read_count + 1) * sizeof *c->read);
+    if (!c->read)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < t->read_count; i++) {
+        const struct base_transaction_read *read = &t->reads[i];
+        c->read[i] = (struct base_transaction_partition){read->table->id, read->cmd->pkey};
+        c->is_serializable |= read->table->options.transactional;
+    }
+    c->read_count = base_transaction_unique(c->read, t->read_count);
+    return BASE_OK;
+}
+
+/* Without a transactional table the commit is a set of conditional inserts, and writes to other
+ * partitions are plain writes. */
+static int stamp_partition(const struct commit *c, struct base_transaction_partition partition,
+                           struct base_arena *arena, struct base_slice *mutation,
+                           struct base_err *err)
+{
+    const struct base_table *table = base_schema_table_by_id(c->schema, partition.table_id);
+    struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .commit_us = c->commit_us};
+    if (!table)
+        return base_err_set(err, BASE_E_NOTFOUND, "the table of this write was dropped");
+    if (c->is_serializable)
+        rule.time = table->options.transactional ? BASE_OVERWRITE_COMMIT_TIME
+                                                 : BASE_OVERWRITE_LATER_OF_BOTH;
+    else if (!base_transaction_contains(c->read, c->read_count, partition))
+        return BASE_OK;
+    return raise_mutation(c->session, table, rule, BASE_CL_ONE, arena, mutation, err);
+}
+
+int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
+                       struct base_buf *out, size_t *count, struct base_err *err)
+{
+    const struct base_write what = {.mutations = t->mutations, .mutation_count = t->mutation_count};
+    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
+    struct commit c = {.session = session,
+                       .schema = node_schema(session->node),
+                       .commit_us = nodei_take_commit_time(session->node)};
+    struct base_arena arena, scratch;
+    struct base_mutation *all = NULL;
+    base_arena_init(&arena);
+    base_arena_init(&scratch);
+    int rc = nodei_sort_mutations(&what, &arena, &all);
+    rc = describe_failure(rc == BASE_OK ? list_reads(&c, t, &arena) : rc, err);
+    for (size_t i = 0; rc == BASE_OK && i < what.mutation_count; i++)
+        c.is_serializable |= is_transactional(c.schema, all[i].table_id);
+    *count = 0;
+    for (size_t i = 0; rc == BASE_OK && i < what.mutation_count; ++*count) {
+        const struct base_transaction_partition partition = {all[i].table_id, all[i].pkey};
+        struct base_buf merged;
+        base_arena_reset(&scratch);
+        base_buf_init_in_arena(&merged, &scratch, SIZE_MAX / 2);
+        rc = describe_failure(
+            nodei_merge_partition(all, what.mutation_count, &i, &merged, &scratch), err);
+        struct base_slice mutation = base_buf_view(&merged);
+        if (rc == BASE_OK)
+            rc = stamp_partition(&c, partition, &scratch, &mutation, err);
+        if (rc == BASE_OK)
+            rc = describe_failure(base_buf_put_slice(out, mutation), err);
+    }
+    base_arena_fini(&scratch);
+    base_arena_fini(&arena);
+    base_schema_release(c.schema);
+    nodei_txn_resume(session, suspended);
+    return rc;
+}
+
+/* Buffered writes. */
+
+int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
+                         struct base_write *what, struct base_err *err)
+{
+    struct base_schema *schema = node_schema(session->node);
+    struct base_reader in = base_reader(what->mutations);
+    struct base_buf stamped;
+    int rc = BASE_OK;
+    base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
+    while (rc == BASE_OK && base_reader_left(&in)) {
+        const uint8_t *start = in.p;
+        struct base_mutation m;
+        rc = describe_failure(base_mutation_decode(&in, &m) ? BASE_OK : BASE_E_CORRUPT, err);
+        struct base_slice mutation = base_slice(start, (size_t)(in.p - start));
+        if (rc == BASE_OK && is_transactional(schema, m.table_id)) {
+            const struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
+                                                .commit_us = nodei_take_commit_time(session->node)};
+            rc = base_overwrite_apply(mutation, &rule, arena, &mutation, err);
+        }
+        if (rc == BASE_OK)
+            rc = describe_failure(base_buf_put_slice(&stamped, mutation), err);
+    }
+    base_schema_release(schema);
+    what->mutations = base_buf_view(&stamped);
+    what->bytes = NULL;
+    return rc;
+}
+
+/* Closes the source. */
+static int take_times(struct base_source *source, int64_t *oldest, int64_t *newest,
+                      struct base_err *err)
+{
+    const int rc = base_overwrite_find_times(source, oldest, newest, err);
+    source->ops->close(source);
+    return rc;
+}
+
+int nodei_txn_source_above(struct node_session *session, const struct base_read *cmd,
+                           struct base_slice page, struct base_source **out, struct base_err *err)
+{
+    struct base_source *source;
+    int64_t own_oldest = INT64_MAX, stored_newest = BASE_TS_NONE, unused;
+    *out = NULL;
+    int rc = nodei_txn_source(session, cmd, &source, err);
+    if (rc != BASE_OK || !source)
+        return rc;
+    rc = take_times(source, &own_oldest, &unused, err);
+    if (rc == BASE_OK)
+        rc = repl_page_source(page, cmd->reversed, NULL, &source, err);
+    if (rc == BASE_OK)
+        rc = take_times(source, &unused, &stored_newest, err);
+    if (rc == BASE_OK)
+        rc = nodei_txn_source(session, cmd, out, err);
+    if (rc != BASE_OK || stored_newest < own_oldest)
+        return rc;
+    rc = base_overwrite_shift(out, (uint64_t)stored_newest - (uint64_t)own_oldest + 1);
+    if (rc != BASE_OK) {
+        (*out)->ops->close(*out);
+        *out = NULL;
+    }
+    return describe_failure(rc, err);
+}
