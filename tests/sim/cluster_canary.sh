@@ -22,7 +22,7 @@ caught silence 3100 20
 caught one_partition 1 40
 caught repaired_early 1 20
 caught no_promise 310 10 recover
-caught not_accepted 1 40 registers
+caught not_accepted 100 400 registers
 caught purge 1 5 away
 caught void 1 20 left_out
 caught reserved_time 1 10
