@@ -11,20 +11,23 @@
  *    than itself.
  * 5. The map is read-only (no MDB_WRITEMAP): a stray pointer of the host's cannot write into it.
  *
- * A data file that is shorter than its own count of pages would end the host with SIGBUS; it is
- * lengthened at open, so that LMDB finds an empty page and says MDB_CORRUPTED. What LMDB cannot
- * detect is listed in docs/formats/catalog.md. */
+ * LMDB trusts its pages, so a corrupt file could crash the host. The file is therefore validated
+ * (cat_file_validate) before it is opened, and before a transaction if anything but our own commits
+ * has changed it. What remains undetected is listed in docs/formats/catalog.md. */
 #include "catalog/lmdb_catalog.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <lmdb.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/checksum.h"
 #include "catalog/catalog.h"
+#include "catalog/lmdb_file.h"
 
 enum { CHECKSUM_LEN = 8, FORMAT_VERSION = 1 };
 /* address space, not disk: the file is as long as its content */
@@ -37,6 +40,8 @@ struct lmdb_catalog {
     MDB_env *env;
     MDB_dbi dbi;
     pthread_rwlock_t gate;
+    pthread_mutex_t file_lock;     /* guards `validated`; held by a writer; taken before `gate` */
+    struct stat validated;         /* the data file when it was last known to be valid */
     size_t map_size, map_size_max; /* under gate */
     _Atomic off_t reserved_at;     /* the file's size when reserve_space last succeeded */
     char *dir;                     /* for messages */
@@ -119,6 +124,57 @@ static int open_value(const struct lmdb_catalog *c, struct base_slice key, MDB_v
     return cati_value_open(key, base_slice(stored.mv_data, stored.mv_size), value)
                ? BASE_OK
                : fail_key(c, key, BASE_E_CORRUPT, "checksum mismatch", err);
+}
+
+/* Validating. */
+
+static void get_data_path(const struct lmdb_catalog *c, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/data.mdb", c->dir);
+}
+
+static int validate_file(struct lmdb_catalog *c, const char *path, size_t size,
+                         struct base_err *err)
+{
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return fail_env(c, "open", errno, err);
+    uint8_t *bytes = malloc(size + 1);
+    size_t len = bytes ? fread(bytes, 1, size, file) : 0;
+    int rc = !bytes || ferror(file) ? fail_env(c, "read data.mdb", errno, err)
+                                    : cat_file_validate(base_slice(bytes, len), path, err);
+    fclose(file);
+    free(bytes);
+    return rc;
+}
+
+/* Validates the file unless its size and modification time are those in c->validated. A missing
+ * file passes, and so does an empty one at first: LMDB initializes them. Under file_lock. */
+static int validate_if_changed(struct lmdb_catalog *c, struct base_err *err)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    get_data_path(c, path);
+    if (stat(path, &st) != 0)
+        return errno == ENOENT ? BASE_OK : fail_env(c, "open", errno, err);
+    if (st.st_size == c->validated.st_size &&
+        (st.st_size == 0 || (st.st_mtim.tv_sec == c->validated.st_mtim.tv_sec &&
+                             st.st_mtim.tv_nsec == c->validated.st_mtim.tv_nsec)))
+        return BASE_OK;
+    int rc = validate_file(c, path, (size_t)st.st_size, err);
+    if (rc == BASE_OK)
+        c->validated = st;
+    return rc;
+}
+
+/* A reader does not wait for a writer, which has just made the same check. */
+static int validate_before_read(struct lmdb_catalog *c, struct base_err *err)
+{
+    if (pthread_mutex_trylock(&c->file_lock) != 0)
+        return BASE_OK;
+    int rc = validate_if_changed(c, err);
+    pthread_mutex_unlock(&c->file_lock);
+    return rc;
 }
 
 /* Growing. */
@@ -216,12 +272,14 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
 {
     struct lmdb_catalog *c = of(cat);
     MDB_txn *txn;
+    int rc = validate_before_read(c, err);
+    if (rc != BASE_OK)
+        return rc;
     int mdb = begin_txn(c, MDB_RDONLY, &txn);
     if (mdb)
         return fail(c, key, mdb, err);
     MDB_val k = {key.len, (void *)(uintptr_t)key.data}, v;
     struct base_slice value = {0};
-    int rc;
     mdb = mdb_get(txn, c->dbi, &k, &v);
     if (mdb)
         rc = fail(c, key, mdb, err);
@@ -291,10 +349,9 @@ static void reserve_space(struct lmdb_catalog *c)
     pthread_rwlock_unlock(&c->gate);
 }
 
-static int lmdb_write(struct cat_catalog *cat, const struct cat_pair *pairs, size_t n,
-                      struct base_err *err)
+static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, size_t n,
+                       struct base_err *err)
 {
-    struct lmdb_catalog *c = of(cat);
     struct base_slice at = n ? pairs[0].key : (struct base_slice){0};
     for (size_t i = 0; i < n; i++)
         if (pairs[i].key.len == 0 || pairs[i].key.len > CAT_KEY_LEN_MAX)
@@ -314,6 +371,22 @@ static int lmdb_write(struct cat_catalog *cat, const struct cat_pair *pairs, siz
     }
 }
 
+static int lmdb_write(struct cat_catalog *cat, const struct cat_pair *pairs, size_t n,
+                      struct base_err *err)
+{
+    struct lmdb_catalog *c = of(cat);
+    char path[PATH_MAX];
+    get_data_path(c, path);
+    pthread_mutex_lock(&c->file_lock);
+    int rc = validate_if_changed(c, err);
+    if (rc == BASE_OK)
+        rc = write_pairs(c, pairs, n, err);
+    if (rc == BASE_OK)
+        (void)!stat(path, &c->validated); /* if it fails, the file is validated again */
+    pthread_mutex_unlock(&c->file_lock);
+    return rc;
+}
+
 static int lmdb_scan(struct cat_catalog *cat, struct base_slice prefix,
                      int (*each)(void *ctx, struct base_slice key, struct base_slice value),
                      void *ctx, struct base_err *err)
@@ -321,10 +394,12 @@ static int lmdb_scan(struct cat_catalog *cat, struct base_slice prefix,
     struct lmdb_catalog *c = of(cat);
     MDB_txn *txn;
     MDB_cursor *cursor;
+    int rc = validate_before_read(c, err);
+    if (rc != BASE_OK)
+        return rc;
     int mdb = begin_txn(c, MDB_RDONLY, &txn);
     if (mdb)
         return fail(c, prefix, mdb, err);
-    int rc = BASE_OK;
     mdb = mdb_cursor_open(txn, c->dbi, &cursor);
     if (mdb == 0) {
         MDB_val k = {prefix.len, (void *)(uintptr_t)prefix.data}, v;
@@ -353,6 +428,7 @@ static void lmdb_close(struct cat_catalog *cat)
     if (c->env)
         mdb_env_close(c->env);
     pthread_rwlock_destroy(&c->gate);
+    pthread_mutex_destroy(&c->file_lock);
     free(c->dir);
     free(c);
 }
@@ -387,32 +463,15 @@ static int sync_names(const struct lmdb_catalog *c, struct base_err *err)
     return errnum ? fail_env(c, "sync directory", errnum, err) : BASE_OK;
 }
 
-/* See the file's top: a short data file must not become a signal. */
-static int lengthen(struct lmdb_catalog *c, struct base_err *err)
-{
-    MDB_envinfo info;
-    MDB_stat stat_env;
-    struct stat st;
-    mdb_filehandle_t fd;
-    int mdb = mdb_env_info(c->env, &info);
-    if (mdb == 0)
-        mdb = mdb_env_stat(c->env, &stat_env);
-    if (mdb == 0)
-        mdb = mdb_env_get_fd(c->env, &fd);
-    if (mdb)
-        return fail_env(c, "open", mdb, err);
-    off_t want = (off_t)((info.me_last_pgno + 1) * stat_env.ms_psize);
-    if (fstat(fd, &st) != 0 || (st.st_size < want && ftruncate(fd, want) != 0))
-        return fail_env(c, "lengthen data.mdb", errno, err);
-    return BASE_OK;
-}
-
 static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
 {
     if (mkdir(c->dir, 0700) == 0)
         *created = true;
     else if (errno != EEXIST)
         return fail_env(c, "make directory", errno, err);
+    int rc = validate_if_changed(c, err);
+    if (rc != BASE_OK)
+        return rc;
     int mdb = mdb_env_create(&c->env);
     if (mdb == 0)
         mdb = mdb_env_set_mapsize(c->env, c->map_size);
@@ -423,9 +482,6 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
     int dead;
     /* slots of a killed process; else they would pin old pages */
     (void)mdb_reader_check(c->env, &dead);
-    int rc = lengthen(c, err);
-    if (rc != BASE_OK)
-        return rc;
     MDB_envinfo info;
     mdb = mdb_env_info(c->env, &info); /* LMDB takes more than asked for when the file is larger */
     c->map_size = info.me_mapsize;
@@ -488,6 +544,7 @@ int cati_open_lmdb(const char *dir, size_t map_size, size_t map_size_max, struct
         return base_err_set(err, BASE_E_NOMEM, "catalog %s: lock: %s", dir,
                             base_err_words(BASE_E_NOMEM));
     }
+    pthread_mutex_init(&c->file_lock, NULL);
     bool created = false;
     int rc = open_env(c, &created, err);
     if (rc == BASE_OK)

@@ -165,17 +165,22 @@ static bool get_node(struct base_slice page, uint32_t i, bool leaf, struct node 
     return !leaf || out->rest.len >= (out->flags & NODE_BIG ? 8 : out->len);
 }
 
+static void describe_mismatch(struct base_slice key, char *text, size_t size)
+{
+    if (key.len == 12 && memcmp(key.data, "log/", 4) == 0)
+        snprintf(text, size, "key log/%llu: checksum mismatch",
+                 (unsigned long long)base_get_be64(key.data + 4));
+    else
+        snprintf(text, size, "key %.*s: checksum mismatch", key.len < 64 ? (int)key.len : 64,
+                 (const char *)key.data);
+}
+
 static int tell(struct walk *w, struct base_slice key, struct base_slice stored, uint64_t offset)
 {
     struct base_slice value;
     if (!cati_value_open(key, stored, &value)) {
         char what[128];
-        if (key.len == 12 && memcmp(key.data, "log/", 4) == 0)
-            snprintf(what, sizeof what, "key log/%llu: checksum mismatch",
-                     (unsigned long long)base_get_be64(key.data + 4));
-        else
-            snprintf(what, sizeof what, "key %.*s: checksum mismatch",
-                     key.len < 64 ? (int)key.len : 64, (const char *)key.data);
+        describe_mismatch(key, what, sizeof what);
         return tell_fault(w, offset, what);
     }
     base_buf_reset(&w->last);
@@ -296,6 +301,221 @@ int cat_file_visit(struct base_fs *fs, const char *path, struct base_slice from,
     }
     base_file_close(w.file);
     base_buf_fini(&w.last);
+    return rc;
+}
+
+/* Validation. The walk above reads what it can; this one accepts only what LMDB itself could have
+ * written, because LMDB follows page numbers and offsets, and reuses free pages, without checks. */
+
+enum {
+    DATA_VERSION = 1,
+    META_FREE_DB = 24, /* offsets of the two trees' descriptions in a meta page's body */
+    META_MAIN_DB = 72,
+    DB_INTEGER_KEYS = 8, /* the flags of the free list's tree */
+    LMDB_KEY_LEN_MAX = 511,
+    LMDB_PAGE_SIZE_MAX = 32768,
+};
+
+struct validation {
+    struct base_slice file;
+    const char *path;
+    struct cat_file_head head;
+    uint64_t page_count;  /* of whole pages in the file */
+    uint8_t *claimed;     /* one flag for each of those */
+    uint64_t free_beyond; /* the number of free pages after the end of the file */
+    /* The current tree: */
+    bool is_free_list;
+    unsigned depth;
+    uint64_t entries;
+    struct base_slice last_key; /* in key order; empty at first */
+    bool last_is_separator;
+    struct base_err *err;
+};
+
+static int reject(const struct validation *v, uint64_t page, const char *what)
+{
+    return base_err_set(v->err, BASE_E_CORRUPT,
+                        "%s is corrupt: page %llu at offset %llu: %s; restore the data directory "
+                        "from a backup, or replace this node",
+                        v->path, (unsigned long long)page,
+                        (unsigned long long)(page * v->head.page_size), what);
+}
+
+/* Marks pages of the file as used or free. Returns false if one is not there or was claimed. */
+static bool claim_pages(struct validation *v, uint64_t first, uint64_t count)
+{
+    uint64_t end = v->page_count <= v->head.last_page ? v->page_count : v->head.last_page + 1;
+    if (first < 2 || first >= end || count > end - first || memchr(v->claimed + first, 1, count))
+        return false;
+    memset(v->claimed + first, 1, count);
+    return true;
+}
+
+/* Keys ascend through the tree. Only the first key under a separator may equal it. */
+static bool advance_key(struct validation *v, struct base_slice key, bool is_separator)
+{
+    if (v->is_free_list ? key.len != 8 : key.len == 0)
+        return false;
+    int order = 1;
+    if (v->last_key.len && v->is_free_list) {
+        uint64_t a = base_get_le64(key.data), b = base_get_le64(v->last_key.data);
+        order = (a > b) - (a < b);
+    } else if (v->last_key.len) {
+        order = base_slice_compare(key, v->last_key);
+    }
+    bool ascends = order > 0 || (order == 0 && v->last_is_separator);
+    v->last_key = key;
+    v->last_is_separator = is_separator;
+    return ascends;
+}
+
+/* The key is the transaction that freed the pages. The value is a count and descending numbers.
+ * Pages that were freed before they were ever written may lie beyond the end of the file. */
+static int validate_free_pages(struct validation *v, uint64_t number, struct base_slice key,
+                               struct base_slice value)
+{
+    uint64_t transaction = base_get_le64(key.data), previous = UINT64_MAX;
+    if (transaction == 0 || transaction > v->head.transaction || value.len < 8 ||
+        base_get_le64(value.data) > value.len / 8 - 1)
+        return reject(v, number, "a malformed entry of the free list");
+    for (uint64_t i = 1; i <= base_get_le64(value.data); i++) {
+        uint64_t page = base_get_le64(value.data + 8 * i);
+        if (page >= previous || page > v->head.last_page ||
+            (page < v->page_count && !claim_pages(v, page, 1)))
+            return reject(v, number, "the free list names a page that is not free");
+        v->free_beyond += page >= v->page_count;
+        previous = page;
+    }
+    return BASE_OK;
+}
+
+static int validate_value(struct validation *v, uint64_t number, const struct node *node)
+{
+    struct base_slice stored = base_slice(node->rest.data, node->len), value;
+    if (node->flags == NODE_BIG) {
+        uint64_t first = base_get_le64(node->rest.data), size = v->head.page_size;
+        const uint8_t *page = first < v->page_count ? v->file.data + first * size : NULL;
+        uint32_t count = page ? base_get_le32(page + 12) : 0;
+        if (!page || base_get_le64(page) != first || base_get_le16(page + 10) != PAGE_OVERFLOW ||
+            count * size < PAGE_HEADER + (uint64_t)node->len || !claim_pages(v, first, count))
+            return reject(v, number, "the overflow pages of a value are malformed or missing");
+        stored.data = page + PAGE_HEADER;
+    }
+    v->entries++;
+    if (v->is_free_list)
+        return validate_free_pages(v, number, node->key, stored);
+    if (cati_value_open(node->key, stored, &value))
+        return BASE_OK;
+    char what[128];
+    describe_mismatch(node->key, what, sizeof what);
+    return reject(v, number, what);
+}
+
+/* Tests whether the nodes of a page are well-formed, lie behind its free space and are disjoint. */
+static bool are_nodes_valid(struct base_slice page, uint32_t count, bool leaf)
+{
+    uint8_t used[LMDB_PAGE_SIZE_MAX / 2]; /* one flag for every two bytes */
+    size_t upper = base_get_le16(page.data + 14);
+    memset(used, 0, page.len / 2);
+    for (uint32_t i = 0; i < count; i++) {
+        struct node node;
+        size_t at = base_get_le16(page.data + PAGE_HEADER + 2 * (size_t)i);
+        if (at % 2 || at < upper || !get_node(page, i, leaf, &node) ||
+            node.key.len > LMDB_KEY_LEN_MAX || (node.flags & ~NODE_BIG))
+            return false;
+        size_t size = NODE_HEADER + node.key.len + (!leaf ? 0 : node.flags ? 8 : node.len);
+        /* A page can be split only if any two nodes fit into one. */
+        if (size + 2 > (page.len - PAGE_HEADER) / 2 || memchr(used + at / 2, 1, (size + 1) / 2))
+            return false;
+        memset(used + at / 2, 1, (size + 1) / 2);
+    }
+    return true;
+}
+
+static int validate_page(struct validation *v, uint64_t number, unsigned depth)
+{
+    if (!claim_pages(v, number, 1))
+        return reject(v, number, "it is beyond the end of the file or is used twice");
+    struct base_slice page =
+        base_slice(v->file.data + number * v->head.page_size, v->head.page_size);
+    bool leaf = depth == v->depth;
+    uint32_t lower = base_get_le16(page.data + 12), upper = base_get_le16(page.data + 14);
+    uint32_t count = lower >= PAGE_HEADER ? (lower - PAGE_HEADER) / 2 : 0;
+    if (base_get_le64(page.data) != number ||
+        base_get_le16(page.data + 10) != (leaf ? PAGE_LEAF : PAGE_BRANCH) || lower % 2 ||
+        upper % 2 || lower > upper || upper > page.len || count < (leaf || v->is_free_list ? 1 : 2))
+        return reject(v, number, "a malformed page header");
+    if (!are_nodes_valid(page, count, leaf))
+        return reject(v, number, "a malformed entry");
+    int rc = BASE_OK;
+    struct node node;
+    for (uint32_t i = 0; i < count && rc == BASE_OK && get_node(page, i, leaf, &node); i++) {
+        if ((leaf || i > 0) &&
+            !advance_key(v, node.key, !leaf)) /* a branch's first key is unused */
+            return reject(v, number, "keys are out of order");
+        rc = leaf ? validate_value(v, number, &node) : validate_page(v, node.child, depth + 1);
+    }
+    return rc;
+}
+
+/* `db` is the tree's description: pad le32, flags le16, depth le16, three page counts, entries le64
+ * and root le64. */
+static int validate_tree(struct validation *v, const uint8_t *db, bool is_free_list)
+{
+    uint64_t root = base_get_le64(db + 40), meta_page = v->head.transaction % 2;
+    v->is_free_list = is_free_list;
+    v->depth = base_get_le16(db + 6);
+    v->entries = 0;
+    v->last_key = (struct base_slice){0};
+    if (base_get_le16(db + 4) != (is_free_list ? DB_INTEGER_KEYS : 0) || v->depth >= DEPTH_MAX ||
+        (root == NO_PAGE) != (v->depth == 0))
+        return reject(v, meta_page, "a malformed description of a tree");
+    int rc = root == NO_PAGE ? BASE_OK : validate_page(v, root, 1);
+    if (rc == BASE_OK && v->entries != base_get_le64(db + 32))
+        return reject(v, meta_page, "a tree does not have the recorded number of entries");
+    return rc;
+}
+
+/* Sets v->head to the newer meta page. Commit N is in page N % 2 and the other page has the commit
+ * before it; anything else could make LMDB return to an older state unnoticed. */
+static int validate_meta_pages(struct validation *v)
+{
+    struct meta metas[2];
+    for (uint64_t i = 0; i < 2; i++) {
+        uint64_t at = i * v->head.page_size;
+        if (v->file.len < at + PAGE_HEADER + META_LEN ||
+            !meta_decode(v->file.data + at, at, &metas[i]) ||
+            metas[i].head.version != DATA_VERSION || metas[i].head.page_size > LMDB_PAGE_SIZE_MAX ||
+            v->file.len / metas[i].head.page_size < 2)
+            return reject(v, i, "not a valid meta page");
+        v->head = metas[0].head;
+    }
+    unsigned newer = metas[1].head.transaction > metas[0].head.transaction;
+    v->head = metas[newer].head;
+    if (v->head.transaction % 2 != newer ||
+        v->head.transaction - metas[!newer].head.transaction > 1 ||
+        (v->head.transaction && v->head.transaction == metas[!newer].head.transaction))
+        return reject(v, newer, "the meta pages are not of consecutive commits");
+    return BASE_OK;
+}
+
+int cat_file_validate(struct base_slice file, const char *path, struct base_err *err)
+{
+    struct validation v = {.file = file, .path = path, .err = err};
+    int rc = validate_meta_pages(&v);
+    if (rc != BASE_OK)
+        return rc;
+    const uint64_t meta_page = v.head.transaction % 2;
+    const uint8_t *meta = file.data + meta_page * v.head.page_size + PAGE_HEADER;
+    v.page_count = file.len / v.head.page_size;
+    if (!(v.claimed = calloc(v.page_count, 1)))
+        return base_err_no_memory(err, path);
+    rc = validate_tree(&v, meta + META_MAIN_DB, false);
+    if (rc == BASE_OK)
+        rc = validate_tree(&v, meta + META_FREE_DB, true);
+    if (rc == BASE_OK && (v.head.last_page < 1 || v.head.last_page >= v.page_count + v.free_beyond))
+        rc = reject(&v, meta_page, "the file is shorter than its page count");
+    free(v.claimed);
     return rc;
 }
 

@@ -1,5 +1,5 @@
-/* LMDB's data file read page by page, without LMDB: for ringlet inspect, and for the names of
- * tables in files that tools show.
+/* LMDB's data file read page by page, without LMDB: for ringlet inspect, for the names of
+ * tables in files that tools show, and to validate the file before LMDB reads it.
  *
  * LMDB itself trusts its pages, may be open only once in a process, and writes to the lock file
  * also when it reads. This reads alone, beside a running node too, and trusts nothing: what is
@@ -38,6 +38,11 @@ BASE_MUST int cat_file_read_head(struct base_file *file, const char *path,
                                  struct cat_file_head *out, struct base_err *err);
 /* Tests with one read whether there has been a commit since `head`. A read error counts as one. */
 bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *head);
+
+/* Checks that LMDB can safely read and write a data file with these contents: both meta pages,
+ * every page that the newest commit reaches, its free list, and the checksum of every value. `path`
+ * is for messages. Returns CORRUPT with the offset of the first fault, or NOMEM. */
+BASE_MUST int cat_file_validate(struct base_slice file, const char *path, struct base_err *err);
 
 /* The file as a catalog that can be read, and refuses to be written. Opens nothing yet. */
 BASE_MUST int cat_open_file(struct base_fs *fs, const char *path, struct cat_catalog **out,

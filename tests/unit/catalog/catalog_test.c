@@ -537,16 +537,8 @@ START_TEST(a_flipped_bit_in_a_stored_value_names_its_key)
         uint8_t mask = (uint8_t)(1u << (i & 7));
         for (size_t k = 0; k < n; k++)
             flip(fd, at[k] + i, mask);
-        reopen();
-        ck_assert_int_eq(get_code("victim"), BASE_E_CORRUPT);
+        ck_fails(cat_open_lmdb(dir, &cat, &err), BASE_E_CORRUPT, err);
         ck_assert_ptr_nonnull(strstr(err.text, "victim"));
-        struct base_buf out;
-        base_buf_init(&out, 4096);
-        ck_fails(cat->ops->scan(cat, S("victim"), gather, &out, &err), BASE_E_CORRUPT, err);
-        base_buf_fini(&out);
-        check_get("bystander", "well");
-        cat_close(cat);
-        cat = NULL;
         for (size_t k = 0; k < n; k++)
             flip(fd, at[k] + i, mask);
     }
@@ -554,35 +546,16 @@ START_TEST(a_flipped_bit_in_a_stored_value_names_its_key)
 }
 END_TEST
 
-START_TEST(damage_to_schema_log_and_identity_is_named)
+/* The validator refuses the file before LMDB touches it again. */
+START_TEST(a_file_cut_while_open_is_an_error)
 {
     reopen();
-    struct base_schema *schema;
-    ck_ok(cat_schema_load(cat, &schema, &err), err);
-    schema = append_keyspace(schema, 4711);
-    base_schema_release(schema);
-    struct cat_identity id = {.cluster_name = "Quite A Name"};
-    ck_ok(cat_identity_put(cat, &id, &err), err);
-    cat_close(cat);
-    cat = NULL;
+    ck_assert_int_eq(put("key", "value"), BASE_OK);
     int fd = open_data();
-    off_t at[16];
-    size_t n = find_all(fd, S("k4711"), at, 16);
-    ck_assert_uint_ge(n, 2); /* in the log and in the schema */
-    n += find_all(fd, S("Quite A Name"), at + n, 16 - n);
-    for (size_t k = 0; k < n; k++)
-        flip(fd, at[k], 0x01);
+    ck_assert_int_eq(ftruncate(fd, 100), 0);
     close(fd);
-    reopen();
-    struct base_buf out;
-    base_buf_init(&out, 4096);
-    ck_fails(cat_log_get(cat, 1, &out, &err), BASE_E_CORRUPT, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "log/1"));
-    ck_fails(cat_schema_load(cat, &schema, &err), BASE_E_CORRUPT, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "key schema"));
-    ck_fails(cat_identity_get(cat, &id, &err), BASE_E_CORRUPT, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "key identity"));
-    base_buf_fini(&out);
+    ck_assert_int_eq(get_code("key"), BASE_E_CORRUPT);
+    ck_assert_int_eq(put("key", "other"), BASE_E_CORRUPT);
 }
 END_TEST
 
@@ -717,7 +690,7 @@ int main(void)
     tcase_add_test(tc, a_full_map_refuses_and_goes_on);
     tcase_add_test(tc, threads_write_read_and_grow_together);
     tcase_add_test(tc, a_flipped_bit_in_a_stored_value_names_its_key);
-    tcase_add_test(tc, damage_to_schema_log_and_identity_is_named);
+    tcase_add_test(tc, a_file_cut_while_open_is_an_error);
     tcase_add_test(tc, a_shortened_file_is_an_error_not_a_signal);
     tcase_add_test(tc, a_strangers_or_newer_directory_is_refused);
     tcase_add_test(tc, files_are_private);

@@ -186,6 +186,108 @@ START_TEST(damage_is_told_and_passed_over)
 }
 END_TEST
 
+/* The validator. Corrupt bytes go to it alone, never to LMDB. */
+
+static int validate(size_t len)
+{
+    return cat_file_validate(base_slice(bytes, len), "data", &err);
+}
+
+START_TEST(validator_accepts_what_lmdb_writes)
+{
+    struct rng rng = rng_seeded(3);
+    enum { BATCH = 150 };
+    uint8_t *value = malloc(LONG_VALUE);
+    for (int round = 0; round < 120; round++) {
+        struct cat_pair pairs[BATCH];
+        char keys[BATCH][32];
+        size_t count = 1 + (size_t)rng_below(&rng, BATCH), from = (size_t)rng_below(&rng, PAIRS);
+        bool deletes = rng_chance(&rng, 60);
+        for (size_t i = 0; i < count; i++) {
+            pairs[i] = pair((int)((from + i) % PAIRS), keys[i], value);
+            pairs[i].value.len = rng_one_in(&rng, 9) ? (size_t)rng_below(&rng, LONG_VALUE) : 30;
+            if (deletes)
+                pairs[i].value = (struct base_slice){0};
+        }
+        memset(value, round, LONG_VALUE);
+        ck_ok(cat->ops->write(cat, pairs, count, &err), err);
+        load();
+        ck_ok(validate(size), err);
+    }
+    free(value);
+}
+END_TEST
+
+/* Returns the offset of the newer meta page's body. */
+static size_t find_meta(size_t *page_size)
+{
+    *page_size = base_get_le32(bytes + 40);
+    return (base_get_le64(bytes + *page_size + 144) > base_get_le64(bytes + 144)) * *page_size + 16;
+}
+
+/* Every bit of these bytes matters. */
+static void check_flips_are_rejected(size_t from, size_t len)
+{
+    for (size_t bit = 0; bit < 8 * len; bit++) {
+        bytes[from + bit / 8] ^= (uint8_t)(1 << bit % 8);
+        int rc = validate(size);
+        ck_assert_msg(rc == BASE_E_CORRUPT, "bit %zu from offset %zu is accepted", bit, from);
+        bytes[from + bit / 8] ^= (uint8_t)(1 << bit % 8);
+    }
+}
+
+START_TEST(validator_rejects_corrupt_structure)
+{
+    size_t page_size, meta = find_meta(&page_size);
+    size_t root = base_get_le64(bytes + meta + 112) * page_size;
+    size_t free_root = base_get_le64(bytes + meta + 64) * page_size;
+    check_flips_are_rejected(16, 8); /* magic and version of either meta page */
+    check_flips_are_rejected(page_size + 16, 8);
+    check_flips_are_rejected(meta + 24, 8);  /* page size; flags and depth of the free list */
+    check_flips_are_rejected(meta + 56, 16); /* its entries and root */
+    check_flips_are_rejected(meta + 76, 4);  /* the same of the main tree */
+    check_flips_are_rejected(meta + 104, 16);
+    check_flips_are_rejected(meta + 121, 7); /* the last page */
+    check_flips_are_rejected(meta + 129, 7); /* the transaction */
+    check_flips_are_rejected(root, 8);
+    check_flips_are_rejected(root + 10, 4);
+    check_flips_are_rejected(root + base_get_le16(bytes + root + 18), 6); /* a child's number */
+    for (size_t len = 0; len <= root; len += page_size / 2)
+        ck_fails(validate(len), BASE_E_CORRUPT, err);
+    /* The free list names a page that is in use. */
+    uint8_t *list = bytes + free_root + base_get_le16(bytes + free_root + 16) + 16;
+    base_put_le64(list, 1);
+    ck_ok(validate(size), err);
+    base_put_le64(list + 8, root / page_size);
+    ck_fails(validate(size), BASE_E_CORRUPT, err);
+}
+END_TEST
+
+/* What the validator accepts still has every pair. */
+START_TEST(validator_survives_random_corruption)
+{
+    struct rng rng = rng_seeded(11);
+    size_t page_size;
+    int rejected = 0, rc;
+    find_meta(&page_size);
+    for (int i = 0; i < 600; i++) {
+        size_t page = 2 + (size_t)rng_below(&rng, size / page_size - 2);
+        size_t at = page * page_size + (size_t)rng_below(&rng, i % 2 ? 64 : page_size);
+        uint8_t was = bytes[at];
+        bytes[at] ^= (uint8_t)(1 + rng_below(&rng, 255));
+        if (validate(size) == BASE_OK) {
+            store();
+            struct seen seen = visit((struct base_slice){0}, &rc);
+            ck_assert(rc == BASE_OK && seen.faults == 0 && seen.pairs == PAIRS);
+        } else {
+            rejected++;
+        }
+        bytes[at] = was;
+    }
+    ck_assert_int_gt(rejected, 300);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("catalog/lmdb_file");
@@ -195,6 +297,9 @@ int main(void)
     tcase_add_test(tc, all_pairs_are_read);
     tcase_add_test(tc, as_a_catalog);
     tcase_add_test(tc, damage_is_told_and_passed_over);
+    tcase_add_test(tc, validator_accepts_what_lmdb_writes);
+    tcase_add_test(tc, validator_rejects_corrupt_structure);
+    tcase_add_test(tc, validator_survives_random_corruption);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
 }
