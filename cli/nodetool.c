@@ -1,4 +1,5 @@
 /* nodetool's commands: ask the node over HTTP, show the answer as a table or as the JSON it is. */
+#include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -179,6 +180,49 @@ int cli_nodetool_fetch(const struct cli_options *options, const char *name, int 
     return rc;
 }
 
+/* Runs a command on a standalone data directory, in this process or in the one that has it open. */
+static int run_on_directory(const char *dir, const char *name, int argc, char **argv,
+                            struct base_buf *json, struct base_err *err)
+{
+    static const struct node_option salvage = {"commitlog_salvage", "true"};
+    struct node_config config = {.dir = dir};
+    struct node *node;
+    char store[PATH_MAX];
+    base_buf_init(json, ANSWER_SIZE_MAX);
+    snprintf(store, sizeof store, "%s/store", dir);
+    if (access(store, F_OK) != 0) /* node_open would create it */
+        return base_err_errno(err, "open data directory", store);
+    int rc = node_open(&config, &node, err);
+    /* Salvaging the log fences every table, so only a scrub of all tables may do it. */
+    if (rc == BASE_E_CORRUPT && strcmp(name, "scrub") == 0 && argc == 0) {
+        config.options = &salvage;
+        config.option_count = 1;
+        rc = node_open(&config, &node, err);
+    }
+    if (rc != BASE_OK)
+        return rc;
+    rc = node_admin(node, name, (const char *const *)argv, (size_t)argc, json, err);
+    node_release(node);
+    return rc;
+}
+
+/* Removes --data DIR or --data=DIR from the arguments and returns DIR, or NULL if there is none. */
+static const char *take_directory(int *argc, char **argv)
+{
+    for (int i = 0; i < *argc; i++) {
+        int words = strncmp(argv[i], "--data=", 7) == 0               ? 1
+                    : strcmp(argv[i], "--data") == 0 && i + 1 < *argc ? 2
+                                                                      : 0;
+        if (words == 0)
+            continue;
+        const char *dir = words == 1 ? argv[i] + 7 : argv[i + 1];
+        *argc -= words;
+        memmove(argv + i, argv + i + words, (size_t)(*argc - i) * sizeof *argv);
+        return dir;
+    }
+    return NULL;
+}
+
 int cli_nodetool(const struct cli_options *options, const struct cli_command *command, int argc,
                  char **argv)
 {
@@ -187,9 +231,14 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
     int rc = check_arguments(command, argc);
     if (rc != CLI_OK)
         return rc;
-    rc = cli_nodetool_fetch(options, command->name, argc, argv, &json, &err);
+    const char *dir = strstr(command->arguments, "--data DIR") ? take_directory(&argc, argv) : NULL;
+    rc = dir ? run_on_directory(dir, command->name, argc, argv, &json, &err)
+             : cli_nodetool_fetch(options, command->name, argc, argv, &json, &err);
     if (rc == BASE_OK)
         rc = cli_nodetool_show(options, command->name, base_buf_view(&json), &err);
+    if (rc == BASE_OK && strcmp(command->name, "verify") == 0 &&
+        !base_slice_equal(base_json_member(base_buf_view(&json), "ok"), BASE_SLICE_LIT("true")))
+        rc = base_err_set(&err, BASE_E_CORRUPT, "verify: found corrupt or missing data");
     base_buf_fini(&json);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

@@ -77,4 +77,9 @@ void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
                           "the disk is full: writes are refused until there is space, reads go on");
     if (find_failing_job(store, BASE_OK, &err))
         base_degraded_add(report, BASE_DEGRADED_MAINTENANCE_FAILING, "%s", err.text);
+    size_t fence_count = lsm_fences_list(store, NULL, 0);
+    if (fence_count)
+        base_degraded_add(report, BASE_DEGRADED_DATA_FENCED,
+                          "corrupt or missing files have fenced %zu token range%s", fence_count,
+                          fence_count == 1 ? "" : "s");
 }

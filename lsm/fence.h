@@ -113,7 +113,7 @@ BASE_MUST int lsm_scrub(struct lsm_store *store, struct base_uuid table_id,
  * about `rate_bytes_s` (> 0). Does nothing during a pass, in a read-only store, or without memory.
  * The store has no timer, so its owner decides when a pass is due. [loop] */
 void lsm_scrubber_start(struct lsm_store *store, uint64_t rate_bytes_s);
-/* Ends the current pass soon, if there is one. [loop] */
+/* Ends the current pass soon, and interrupts running calls of lsm_verify and lsm_scrub. [loop] */
 void lsm_scrubber_cancel(struct lsm_store *store);
 struct lsm_scrubber_stats {
     bool running;

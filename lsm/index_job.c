@@ -310,6 +310,8 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
     uint64_t under_way = table->index_sst;
     bool building = table->index_job.job.posted;
     double fraction = table->index_job.job.fraction;
+    if (table->verification.total)
+        tasks[n++] = table->verification;
     if (table->compact_inputs)
         tasks[n++] =
             (struct lsm_task){LSM_TASK_COMPACTION,

@@ -280,6 +280,7 @@ struct lsm_table_stats {
     uint64_t reads, writes, bloom_checks, bloom_false_positives;
     uint64_t compactions_pending, compacted_bytes;
     uint64_t partition_size_max, partition_size_mean;
+    uint64_t fence_count; /* lsm/fence.h */
 };
 /* An index of a table: how far it is built, and what it takes. */
 struct lsm_index_stats {
@@ -295,13 +296,13 @@ struct lsm_index_stats {
 size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats *stats,
                                  size_t max);
 /* Background work under way that is worth watching. */
-enum lsm_task_kind { LSM_TASK_COMPACTION, LSM_TASK_INDEX_BUILD };
+enum lsm_task_kind { LSM_TASK_COMPACTION, LSM_TASK_INDEX_BUILD, LSM_TASK_VERIFY };
 struct lsm_task {
     enum lsm_task_kind kind;
     uint64_t completed, total; /* bytes of SSTables */
     uint64_t sstables;         /* that it reads */
 };
-enum { LSM_TASKS_MAX = 2 };
+enum { LSM_TASKS_MAX = 3 };
 size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TASKS_MAX]);
 struct lsm_stats {
     uint64_t commitlog_bytes, commitlog_segments, commitlog_syncs, commitlog_records;

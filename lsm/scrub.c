@@ -5,6 +5,8 @@
  * neither the block cache nor an open descriptor of a deleted file hides a fault. */
 #include "lsm/store_private.h"
 
+#include <inttypes.h>
+
 #include "base/log.h"
 #include "base/row/index_terms.h"
 #include "lsm/index/index.h"
@@ -19,6 +21,7 @@ struct pass {
     struct lsm_verify_report *report;
     uint64_t last_id, end_id; /* the SSTables between these ids are yet to be checked */
     uint64_t bytes_done, bytes_total;
+    uint64_t cancellations; /* the store's count when the pass began */
     /* The current SSTable, with references: */
     struct lsm_table *table;
     struct lsm_sstable *sst;
@@ -188,28 +191,52 @@ static void end_pass(struct pass *pass)
 
 /* On request. */
 
-static int check_interrupt(const struct lsm_wait *wait, double fraction, struct base_err *err)
+static int check_interrupt(struct lsm_store *store, uint64_t cancellations,
+                           const struct lsm_wait *wait, double fraction, struct base_err *err)
 {
-    if (wait && wait->keep_going && !wait->keep_going(wait->ctx, fraction))
-        return base_err_set(err, BASE_E_INTERRUPTED, "verification was interrupted");
+    if (atomic_load(&store->cancellations) != cancellations ||
+        (wait && wait->keep_going && !wait->keep_going(wait->ctx, fraction)))
+        return base_err_set(err, BASE_E_INTERRUPTED, "cancelled before all files were checked");
     return BASE_OK;
+}
+
+static void publish_progress(struct lsm_table *table, uint64_t completed, uint64_t total)
+{
+    pthread_mutex_lock(&table->lock);
+    table->verification =
+        (struct lsm_task){LSM_TASK_VERIFY, completed, total, table->view->sstable_count};
+    pthread_mutex_unlock(&table->lock);
 }
 
 int lsm_verify(struct lsm_store *store, struct base_uuid table_id, const struct lsm_wait *wait,
                struct lsm_verify_report *report, struct base_err *err)
 {
-    struct pass pass = {store, lsmi_table_acquire(store, table_id), report, .end_id = 0};
+    struct pass pass = {store, lsmi_table_acquire(store, table_id), report,
+                        .cancellations = atomic_load(&store->cancellations)};
     if (!pass.only)
         return base_err_set(err, BASE_E_NOTFOUND, "verify: no such table");
     limit_pass(&pass);
     bool done = false;
     int rc = BASE_OK;
-    while (rc == BASE_OK && (rc = step_pass(&pass, &done, err)) == BASE_OK && !done)
-        rc = check_interrupt(wait, (double)get_progress(&pass) / (double)(pass.bytes_total + 1),
-                             err);
+    while (rc == BASE_OK && (rc = step_pass(&pass, &done, err)) == BASE_OK && !done) {
+        double fraction = (double)get_progress(&pass) / (double)(pass.bytes_total + 1);
+        publish_progress(pass.only, get_progress(&pass), pass.bytes_total);
+        rc = check_interrupt(store, pass.cancellations, wait, fraction, err);
+    }
+    publish_progress(pass.only, 0, 0);
     end_pass(&pass);
     lsmi_table_release(pass.only);
     return rc;
+}
+
+static void log_loss(struct lsm_table *table, const struct lsm_fence *fence)
+{
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    base_logf(table->store->options.log, BASE_LOG_WARN,
+              "scrub of %s: data of the tokens %" PRId64 " to %" PRId64
+              " was lost, and deleted rows may return there",
+              desc->desc.name, fence->first, fence->last);
+    lsmi_desc_release(desc);
 }
 
 /* Salvages until the table has no corrupt SSTable left. */
@@ -217,6 +244,7 @@ static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, s
 {
     struct lsm_store *store = table->store;
     const struct lsmi_table_job *job = &table->compact.job;
+    const uint64_t cancellations = atomic_load(&store->cancellations);
     pthread_mutex_lock(&table->lock);
     uint64_t failures = job->failures;
     pthread_mutex_unlock(&table->lock);
@@ -230,7 +258,8 @@ static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, s
         if (!done && (job->failures != failures || job->stopped))
             rc = base_err_set(err, job->err.code, "%s", job->err.text);
         pthread_mutex_unlock(&table->lock);
-        if (done || rc != BASE_OK || (rc = check_interrupt(wait, 1, err)) != BASE_OK)
+        if (done || rc != BASE_OK ||
+            (rc = check_interrupt(store, cancellations, wait, 1, err)) != BASE_OK)
             return rc;
         if (lsmi_stopping(store))
             return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
@@ -257,13 +286,15 @@ int lsm_scrub(struct lsm_store *store, struct base_uuid table_id, const struct l
         if (!fence.id)
             break;
         rc = lsm_fence_clear(store, table_id, fence.id, err);
-        if (rc == BASE_OK)
+        if (rc == BASE_OK) {
+            log_loss(table, &fence);
             lost(ctx, &fence);
-        else if (rc == BASE_E_NOTFOUND || rc == BASE_E_BUSY) /* the fences have changed */
+        } else if (rc == BASE_E_NOTFOUND || rc == BASE_E_BUSY) { /* the fences have changed */
             rc = BASE_OK;
+        }
     }
     lsmi_table_release(table);
-    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "scrub");
+    return rc;
 }
 
 /* In the background. */
@@ -319,7 +350,7 @@ static enum base_step step_scrubber(struct base_job *job)
     struct scrubber *s = BASE_CONTAINER(job, struct scrubber, job);
     struct lsm_store *store = s->pass.store;
     uint64_t now_ns = lsmi_now_ns(store);
-    if (lsmi_stopping(store) || atomic_load(&store->scrubber_cancelled) ||
+    if (lsmi_stopping(store) || atomic_load(&store->cancellations) != s->pass.cancellations ||
         (now_ns >= s->due_ns && !advance_scrubber(s, now_ns))) {
         end_scrubber(job);
         return BASE_STEP_DONE;
@@ -346,15 +377,15 @@ void lsm_scrubber_start(struct lsm_store *store, uint64_t rate_bytes_s)
                                .cancelled = end_scrubber,
                                .name = "scrubber",
                                .lane = BASE_LANE_COMPACT};
-    s->pass = (struct pass){.store = store, .report = &s->report};
+    s->pass = (struct pass){
+        .store = store, .report = &s->report, .cancellations = atomic_load(&store->cancellations)};
     s->rate_bytes_s = rate_bytes_s;
-    atomic_store(&store->scrubber_cancelled, false);
     lsmi_job_post(store, &s->job);
 }
 
 void lsm_scrubber_cancel(struct lsm_store *store)
 {
-    atomic_store(&store->scrubber_cancelled, true);
+    atomic_fetch_add(&store->cancellations, 1);
 }
 
 void lsm_scrubber_get_stats(struct lsm_store *store, struct lsm_scrubber_stats *stats)

@@ -179,6 +179,7 @@ struct lsm_table {
     struct lsmi_flush flush;
     struct lsmi_compact compact;
     struct lsmi_index_job index_job;
+    struct lsm_task verification;          /* of lsm_verify; total 0: none */
     uint64_t index_sst;                    /* whose indexes are being built; 0: none */
     uint64_t compact_size, compact_inputs; /* of the compaction under way; 0: none */
     _Atomic uint64_t reads, writes, compacted_bytes;
@@ -230,7 +231,7 @@ struct lsm_store {
     void (*fences_changed)(void *ctx);
     void *fences_ctx;
     struct lsm_scrubber_stats scrubber;
-    atomic_bool scrubber_cancelled;
+    _Atomic uint64_t cancellations; /* calls of lsm_scrubber_cancel */
 };
 
 /* Deletions that are older may be forgotten: seconds since 1970 (table.c). */

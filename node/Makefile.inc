@@ -20,6 +20,7 @@ libnode_la_SOURCES = \
 	node/admin/render.h \
 	node/admin/render_cluster.c \
 	node/admin/replicas.c \
+	node/admin/scrub.c \
 	node/admin/tables.c \
 	node/admin/views.c \
 	node/admin/work.c \

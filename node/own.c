@@ -19,7 +19,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
-#include "lsm/lsm.h"
+#include "lsm/fence.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -154,6 +154,26 @@ static int check_alone(struct node *node, struct base_err *err)
         node->identity.cluster_name, members);
 }
 
+/* A corrupt commit log is salvaged without the operator's consent only if other members may have
+ * what it has lost. */
+static int replay_log(struct node *node, struct base_err *err)
+{
+    struct ring_state *ring = NULL;
+    int rc = node->settings.listens ? nodei_ring_load(node, &ring, err) : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
+    bool has_peers = ring && ring->member_count > 1;
+    ring_state_release(ring);
+    if (has_peers || node->settings.commitlog_salvage)
+        return lsm_replay_salvaging(node->store, err);
+    rc = lsm_replay(node->store, err);
+    if (rc == BASE_E_CORRUPT)
+        base_err_wrap(err, rc,
+                      "the commit log is corrupt (`ringlet scrub --data DIR` keeps its "
+                      "readable records and accepts the loss of the rest)");
+    return rc;
+}
+
 /* Giving it up. */
 
 /* Writes of keyspaces without durable_writes are in no log: a clean stop keeps them. */
@@ -278,7 +298,7 @@ static int own(struct node *node, const struct nodei_daemon *daemon, struct base
     /* A change that was recorded when its owner died, and not told any more. */
     atomic_store(&node->bulletin->schema_epoch, atomic_load(&node->schema_epoch));
     if (rc == BASE_OK)
-        rc = lsm_replay(node->store, err);
+        rc = replay_log(node, err);
     if (rc == BASE_OK)
         rc = nodei_schema_heal(node, err);
     if (rc == BASE_OK)

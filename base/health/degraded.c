@@ -38,6 +38,10 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
         {"paxos_abstaining", BASE_OK,
          "the node has lost Paxos state and does not vote on all partitions",
          "Start or remove the members that are down; voting resumes without a restart."},
+    [BASE_DEGRADED_DATA_FENCED] = {"data_fenced", BASE_OK,
+                                   "token ranges are fenced because of corrupt or missing files",
+                                   "They are fetched from other replicas; if there are none, "
+                                   "restore a backup or run `ringlet scrub`."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

@@ -163,6 +163,7 @@ static int run_version(struct nodei_admin *call)
 #define TELLS 16u  /* CHANGES, but not without arguments */
 #define FINAL 32u  /* cannot be taken back: a page asks twice */
 #define TABLES_HELP "Without arguments: all. KEYSPACE.TABLE names one table as well.\n"
+#define DATA_HELP "--data DIR opens a standalone data directory instead of contacting a node.\n"
 #define OWNS_HELP                                                                                  \
     "Owns counts replicas of KEYSPACE; without it, of all keyspaces if they are replicated "       \
     "alike.\n"
@@ -346,6 +347,19 @@ static const struct command {
      1,
      nodei_admin_ring,
      nodei_show_ring},
+    {{"scrub", "[--data DIR] [-s] [-ns] [KEYSPACE [TABLE …]]",
+      "salvage corrupt SSTables, accept the loss of the rest, and lift the fences",
+      TABLES_HELP
+      "Keeps every readable row and lists the token ranges that were lost. Deleted rows may "
+      "return\n"
+      "there. Use it only if no other replica has the data: a cluster heals without it.\n"
+      "Unreadable blocks are always skipped (-s), and no snapshot is taken (-ns): copy the data\n"
+      "directory first if you want to keep the corrupt files.\n" DATA_HELP},
+     CHANGES | LOCAL | LONG | FINAL,
+     0,
+     SIZE_MAX,
+     nodei_admin_scrub,
+     nodei_show_scrub},
     {{"setlogginglevel", "[PART [LEVEL]]", "write more or less to the log, of one part",
       "PART is a room of the source: lsm.compaction, replication.gossip, …; a house: lsm; or "
       "ROOT.\n"
@@ -376,6 +390,13 @@ static const struct command {
      0,
      nodei_admin_statushandoff,
      nodei_show_handoff},
+    {{"stop", "VERIFY | SCRUB", "cancel running verifications and scrubs (nodetool stop)",
+      "Either word cancels both commands and the current pass of the background scrubber.\n"},
+     CHANGES | LOCAL,
+     1,
+     1,
+     nodei_admin_stop,
+     nodei_show_nothing},
     {{"tablestats", "[KEYSPACE | KEYSPACE.TABLE …]",
       "sizes and counts by table (nodetool tablestats)", TABLES_HELP},
      TABLES | LOCAL,
@@ -396,6 +417,16 @@ static const struct command {
      SIZE_MAX,
      nodei_admin_truncatehints,
      nodei_show_truncatehints},
+    {{"verify", "[--data DIR] [-e] [-f] [KEYSPACE [TABLE …]]",
+      "check all SSTables and index files, and fence what is unreadable",
+      TABLES_HELP
+      "Exits with status 1 if a file is corrupt or a range is fenced. `compactionstats` shows the\n"
+      "progress. Every block is always read (-e), and nodetool's -f is not required.\n" DATA_HELP},
+     CHANGES | LOCAL | LONG,
+     0,
+     SIZE_MAX,
+     nodei_admin_verify,
+     nodei_show_verify},
     {{"version", "", "the node's version", ""}, 0, 0, 0, run_version, nodei_show_version},
     {{"viewbuildstatus", "KEYSPACE VIEW | KEYSPACE.VIEW",
       "whether the members have built a materialized view", ""},
@@ -472,7 +503,7 @@ int nodei_admin_list(struct base_buf *json, struct base_err *err)
 
 static int unknown(const char *command, struct base_err *err)
 {
-    char all[512] = "";
+    char all[800] = "";
     for (size_t i = 0; i < BASE_COUNT(commands); i++) {
         size_t at = strlen(all);
         snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", commands[i].about.name);

@@ -8,6 +8,8 @@
 
 struct base_keyspace;
 struct base_schema;
+struct base_table;
+struct lsm_table;
 struct node;
 struct node_session;
 struct ring_state;
@@ -83,7 +85,17 @@ struct nodei_loss {
 bool nodei_is_among(const struct base_uuid *hosts, size_t count, struct base_uuid host_id);
 struct nodei_loss nodei_loss_of(struct ring_state *ring, const struct base_keyspace *keyspace,
                                 const struct base_uuid *lost, size_t lost_count);
+/* scrub.c */
+int nodei_admin_scrub(struct nodei_admin *call);
+int nodei_admin_stop(struct nodei_admin *call);
+int nodei_admin_verify(struct nodei_admin *call);
 /* tables.c */
+/* `stored` may be used only by a command with the flag TABLES. */
+typedef int (*nodei_table_fn)(struct nodei_admin *call, const struct base_table *table,
+                              struct lsm_table *stored, void *ctx);
+/* Calls `fn` for each table that the arguments name: none (all tables), KEYSPACE [TABLE …] or
+ * KEYSPACE.TABLE. Returns the first error, or NOTFOUND for an unknown name. */
+BASE_MUST int nodei_admin_each_table(struct nodei_admin *call, nodei_table_fn fn, void *ctx);
 int nodei_admin_cleanup(struct nodei_admin *call);
 int nodei_admin_compact(struct nodei_admin *call);
 int nodei_admin_flush(struct nodei_admin *call);

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "config.h"
-#include "lsm/lsm.h"
+#include "lsm/fence.h"
 #include "node/admin/metrics.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -65,6 +65,7 @@ static void put_samples(struct nodei_metrics *sink, const struct table_sample *s
     } metrics[] = {
         {"ringlet_table_sstables", offsetof(struct lsm_table_stats, sstable_count)},
         {"ringlet_table_disk_bytes", offsetof(struct lsm_table_stats, disk_bytes)},
+        {"ringlet_table_fenced_ranges", offsetof(struct lsm_table_stats, fence_count)},
         {"ringlet_table_memtable_bytes", offsetof(struct lsm_table_stats, memtable_bytes)},
         {"ringlet_table_memtable_switches_total",
          offsetof(struct lsm_table_stats, memtable_switches)},
@@ -135,6 +136,13 @@ static void put_store(struct nodei_metrics *sink, struct node *node)
     put(sink, "ringlet_store_stopped", "", s.stopped);
     put(sink, "ringlet_store_disk_full", "", s.disk_full);
     put(sink, "ringlet_store_writes_refused_disk_full_total", "", s.writes_refused_full);
+    struct lsm_scrubber_stats scrubber;
+    lsm_scrubber_get_stats(node->store, &scrubber);
+    put(sink, "ringlet_store_corrupt_files_total", "", scrubber.corrupt_files);
+    put(sink, "ringlet_scrubber_bytes_total", "", scrubber.bytes);
+    put(sink, "ringlet_scrubber_passes_total", "", scrubber.passes);
+    put(sink, "ringlet_scrubber_pending_bytes", "",
+        scrubber.running ? scrubber.pass_bytes_total - scrubber.pass_bytes : 0);
 }
 
 static void put_lanes(struct nodei_metrics *sink, struct node *node)

@@ -20,6 +20,7 @@ static const struct label stats_labels[] = {
     {"sstable_compression_ratio", "SSTable Compression Ratio"},
     {"number_of_partitions_estimate", "Number of partitions (estimate)"},
     {"number_of_rows_estimate", "Number of rows (estimate)"},
+    {"fenced_ranges", "Fenced token ranges"},
     {"tombstone_count", "Tombstone count"},
     {"memtable_row_count", "Memtable row count"},
     {"memtable_data_size", "Memtable data size"},

@@ -47,11 +47,13 @@ void nodei_show_repair(struct nodei_layout *l, struct base_slice json);
 void nodei_show_repair_admin(struct nodei_layout *l, struct base_slice json);
 void nodei_show_result(struct nodei_layout *l, struct base_slice json);
 void nodei_show_ring(struct nodei_layout *l, struct base_slice json);
+void nodei_show_scrub(struct nodei_layout *l, struct base_slice json);
 void nodei_show_status(struct nodei_layout *l, struct base_slice json);
 void nodei_show_streamthroughput(struct nodei_layout *l, struct base_slice json);
 void nodei_show_tablestats(struct nodei_layout *l, struct base_slice json);
 void nodei_show_tpstats(struct nodei_layout *l, struct base_slice json);
 void nodei_show_truncatehints(struct nodei_layout *l, struct base_slice json);
+void nodei_show_verify(struct nodei_layout *l, struct base_slice json);
 void nodei_show_version(struct nodei_layout *l, struct base_slice json);
 void nodei_show_viewbuildstatus(struct nodei_layout *l, struct base_slice json);
 

@@ -8,11 +8,8 @@
 
 /* Tables named by arguments. */
 
-typedef int (*table_fn)(struct nodei_admin *call, const struct base_table *table,
-                        struct lsm_table *stored, void *ctx);
-
 static int each_of_keyspace(struct nodei_admin *call, const struct base_keyspace *keyspace,
-                            table_fn fn, void *ctx)
+                            nodei_table_fn fn, void *ctx)
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < keyspace->table_count && rc == BASE_OK; i++) {
@@ -24,7 +21,7 @@ static int each_of_keyspace(struct nodei_admin *call, const struct base_keyspace
 }
 
 static int one_table(struct nodei_admin *call, struct base_slice keyspace, struct base_slice name,
-                     table_fn fn, void *ctx)
+                     nodei_table_fn fn, void *ctx)
 {
     const struct base_table *table = base_schema_table(call->schema, keyspace, name);
     struct lsm_table *stored = table ? lsm_table_find(call->node->store, table->id) : NULL;
@@ -34,8 +31,7 @@ static int one_table(struct nodei_admin *call, struct base_slice keyspace, struc
     return fn(call, table, stored, ctx);
 }
 
-/* flush, compact, cleanup: [keyspace [table …]]; a table may also be named as keyspace.table. */
-static int each_table(struct nodei_admin *call, table_fn fn, void *ctx)
+int nodei_admin_each_table(struct nodei_admin *call, nodei_table_fn fn, void *ctx)
 {
     int rc = BASE_OK;
     if (call->arg_count == 0) {
@@ -99,14 +95,14 @@ static int count_sstables(struct nodei_admin *call, const struct base_table *tab
     return BASE_OK;
 }
 
-static int maintain(struct nodei_admin *call, table_fn fn)
+static int maintain(struct nodei_admin *call, nodei_table_fn fn)
 {
     struct totals before = {0}, done = {0}, after = {0};
-    int rc = each_table(call, count_sstables, &before);
+    int rc = nodei_admin_each_table(call, count_sstables, &before);
     if (rc == BASE_OK)
-        rc = each_table(call, fn, &done);
+        rc = nodei_admin_each_table(call, fn, &done);
     if (rc == BASE_OK)
-        rc = each_table(call, count_sstables, &after);
+        rc = nodei_admin_each_table(call, count_sstables, &after);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
@@ -199,6 +195,7 @@ static int put_table(struct nodei_admin *call, const struct base_table *table,
     nodei_admin_ratio(call, "bloom_filter_false_ratio", s.bloom_false_positives, s.bloom_checks);
     nodei_admin_u64(call, "compacted_partition_maximum_bytes", s.partition_size_max);
     nodei_admin_u64(call, "compacted_partition_mean_bytes", s.partition_size_mean);
+    nodei_admin_u64(call, "fenced_ranges", s.fence_count);
     put_indexes(call, table, stored);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -265,8 +262,9 @@ int nodei_admin_tablestats(struct nodei_admin *call)
 static int put_tasks(struct nodei_admin *call, const struct base_table *table,
                      struct lsm_table *stored, void *ctx)
 {
-    static const char *const kinds[] = {
-        [LSM_TASK_COMPACTION] = "Compaction", [LSM_TASK_INDEX_BUILD] = "Secondary index build"};
+    static const char *const kinds[] = {[LSM_TASK_COMPACTION] = "Compaction",
+                                        [LSM_TASK_INDEX_BUILD] = "Secondary index build",
+                                        [LSM_TASK_VERIFY] = "Verify"};
     struct lsm_task tasks[LSM_TASKS_MAX];
     size_t count = lsm_table_get_tasks(stored, tasks);
     *(uint64_t *)ctx += count;
@@ -294,7 +292,7 @@ int nodei_admin_compactionstats(struct nodei_admin *call)
     base_json_open_object(&call->json);
     base_json_key(&call->json, "tasks");
     base_json_open_array(&call->json);
-    int rc = each_table(call, put_tasks, &count);
+    int rc = nodei_admin_each_table(call, put_tasks, &count);
     base_json_close_array(&call->json);
     lsm_get_stats(call->node->store, &s);
     nodei_admin_u64(call, "concurrent_tasks", count);
@@ -309,5 +307,5 @@ int nodei_admin_flush_all(struct nodei_admin *call)
     struct totals done = {0};
     struct nodei_admin all = *call;
     all.arg_count = 0;
-    return each_table(&all, flush_table, &done);
+    return nodei_admin_each_table(&all, flush_table, &done);
 }

@@ -26,6 +26,7 @@
 enum { STACK_SIZE = 1024 * 1024, CLOSE_POLL_NS = 2000000, BODY_SIZE_MAX = 40 << 20 };
 enum { LEAVE_POLLS = 50 }; /* for the last answers to go out */
 #define CLOSE_WAIT_NS UINT64_C(5000000000)
+#define SCRUBBER_DELAY_NS UINT64_C(2000000000) /* from the start to the first pass */
 #define LOAD_INTERVAL_NS UINT64_C(60000000000)
 
 /* Port: alarm. */
@@ -323,6 +324,14 @@ static void on_load(struct net_timer *timer)
     net_loop_arm(cluster->loop, timer, LOAD_INTERVAL_NS);
 }
 
+static void start_scrubber(struct net_timer *timer)
+{
+    struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, scrubber_timer);
+    const struct nodei_settings *settings = &cluster->node->settings;
+    lsm_scrubber_start(cluster->node->store, settings->scrubber_throughput);
+    net_loop_arm(cluster->loop, timer, settings->scrubber_interval_ns);
+}
+
 /* The loop's thread. */
 
 void nodei_cluster_post(struct nodei_cluster *cluster, struct net_task *task)
@@ -344,6 +353,8 @@ static void *run_loop(void *ctx)
     nodei_secrets_watch(cluster);
     if (!cluster->node->guest)
         on_load(&cluster->load_timer);
+    if (!cluster->node->guest && cluster->node->settings.scrubber_interval_ns)
+        net_loop_arm(cluster->loop, &cluster->scrubber_timer, SCRUBBER_DELAY_NS);
     if (net_loop_run(cluster->loop, &err) != BASE_OK)
         base_logf(cluster->node->log, BASE_LOG_ERROR, "%s", err.text);
     return NULL;
@@ -731,6 +742,7 @@ static void close_parts(struct nodei_cluster *cluster)
     net_http_server_close(cluster->server);
     net_loop_disarm(cluster->loop, &cluster->alarm_timer);
     net_loop_disarm(cluster->loop, &cluster->load_timer);
+    net_loop_disarm(cluster->loop, &cluster->scrubber_timer);
 }
 
 int nodei_cluster_open(struct node *node, const char *seeds, const struct nodei_daemon *daemon,
@@ -756,6 +768,7 @@ int nodei_cluster_open(struct node *node, const char *seeds, const struct nodei_
     cluster->alarm_timer.fired = on_alarm;
     cluster->load_timer.fired = on_load;
     cluster->fences_task.run = report_fences;
+    cluster->scrubber_timer.fired = start_scrubber;
     pthread_mutex_init(&cluster->mutex, NULL);
     pthread_cond_init(&cluster->changed, NULL);
     node->cluster = cluster;
@@ -808,6 +821,8 @@ static void begin_close(struct net_task *task)
      * gets no answer nobody could say that, and an addition to a counter would fail. */
     net_internode_leave(cluster->internode);
     repl_drain(cluster->repl);
+    if (cluster->node->store) /* a verify or scrub could delay the stop for hours */
+        lsm_scrubber_cancel(cluster->node->store);
     cluster->close_deadline_ns = base_clock_mono(cluster->node->clock).ns + CLOSE_WAIT_NS;
     cluster->close_timer.fired = on_close_poll;
     net_loop_arm(cluster->loop, &cluster->close_timer, 0);

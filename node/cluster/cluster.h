@@ -143,7 +143,7 @@ struct nodei_cluster {
     struct base_clock turn_clock;
     struct repl_alarm alarm;
     uint64_t alarm_due_ns; /* UINT64_MAX: not set */
-    struct net_timer alarm_timer, close_timer, load_timer;
+    struct net_timer alarm_timer, close_timer, load_timer, scrubber_timer;
     struct net_task fences_task; /* reports a change of the store's fences to `repl` */
     atomic_bool fences_posted;
     struct repl_transport transport;

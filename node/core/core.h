@@ -64,6 +64,7 @@ struct nodei_settings {
     uint64_t snitch, internode_compression, internode_encryption, internode_client_auth; /* words */
     uint64_t hinted_handoff_enabled, max_hint_window_ns, hints_size_max, hint_throttle;
     uint64_t repair_interval_ns, repair_throughput, stream_throughput; /* 0: never; no limit */
+    uint64_t scrubber_interval_ns, scrubber_throughput, commitlog_salvage;
     uint64_t phi_convict_threshold, internode_queue_size;
     uint64_t read_request_timeout_ns, range_request_timeout_ns, cas_contention_timeout_ns,
         counter_write_request_timeout_ns, metadata_timeout_ns;

@@ -68,6 +68,10 @@ const struct nodei_option nodei_options[] = {
     {"cluster_secret_file", NULL, NODEI_KIND_TEXT, TEXT_FIELD(cluster_secret_file), 0, 0, "", NULL,
      "the file (0600) with the secret that all nodes share; a second line is taken, too, while "
      "secrets are exchanged"},
+    {"commitlog_salvage", NULL, NODEI_KIND_WORD, FIELD(commitlog_salvage), 0, 1, "false",
+     bool_words,
+     "Lets a standalone store open with a corrupt commit log, which fences all tables. A member of "
+     "a larger cluster always does."},
     {"commitlog_segment_size", NULL, NODEI_KIND_SIZE, FIELD(commitlog_segment_size), 1 * MIB,
      1 * GIB, "32MiB", NULL, "of the commit log's files"},
     {"commitlog_sync", NULL, NODEI_KIND_WORD, FIELD(commitlog_sync), 0, 1, "periodic", sync_words,
@@ -182,6 +186,12 @@ const struct nodei_option nodei_options[] = {
     {"rpc_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(rpc_address), 0, 0, "", NULL,
      "with `native_transport_port`: where CQL clients are served; `cql=HOST:PORT` is both. Not "
      "set: `listen_address` where that is on loopback, else `127.0.0.1`"},
+    {"scrubber_interval", NULL, NODEI_KIND_DURATION, FIELD(scrubber_interval_ns), 0,
+     3650 * 86400 * SECOND, "1h", NULL,
+     "How often a node starts to check all its files in the background. `0` disables the "
+     "scrubber."},
+    {"scrubber_throughput", NULL, NODEI_KIND_RATE, FIELD(scrubber_throughput), 1 * KIB, 1 * TIB,
+     "4MiB/s", NULL, "Maximum rate at which the background scrubber reads."},
     {"seed_provider.class_name", NULL, NODEI_KIND_TEXT, TEXT_FIELD(seed_provider), 0, 0,
      "SimpleSeedProvider", seed_provider_words, "no other; in YAML as in cassandra.yaml"},
     {"seeds", "seed_provider.parameters.seeds", NODEI_KIND_TEXT, TEXT_FIELD(seeds), 0, 0, "", NULL,

@@ -1,7 +1,7 @@
 /* The store against the plain model: random writes, reads, flushes, compactions, restarts,
- * crashes, truncations, corrupt files, schema changes and transactions, with time moving on. Without it a merge
- * that forgets a tombstone, a flush that loses a race with a write or a replay that skips a
- * record would pass every unit test.
+ * crashes, truncations, corrupt files, schema changes and transactions, with time moving on.
+ * Without it a merge that forgets a tombstone, a flush that loses a race with a write or a replay
+ * that skips a record would pass every unit test.
  *
  *   store_model [--seed N] [--ops N] [--runs N] [--canary N] [--trace FILE]
  *

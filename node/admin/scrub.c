@@ -1,0 +1,216 @@
+/* nodetool's verify, scrub and stop (lsm/fence.h).
+ *
+ * verify and scrub name tables by their ids, so they run outside a session and DROP TABLE does not
+ * wait for them. */
+#include <strings.h>
+
+#include "lsm/fence.h"
+#include "node/admin/admin_private.h"
+#include "node/admin/render.h"
+#include "node/core/core.h"
+
+#define LOSS_WARNING                                                                               \
+    "Rows in the lost ranges may be missing or out of date, and deleted rows may return. If "      \
+    "other "                                                                                       \
+    "replicas have this data, run `ringlet repair -full` on this node."
+
+/* Returns a copy of all fences, which the caller frees. */
+static int list_fences(struct nodei_admin *call, struct lsm_fence **out, size_t *count)
+{
+    size_t capacity = 0;
+    *out = NULL;
+    while ((*count = lsm_fences_list(call->node->store, *out, capacity)) > capacity) {
+        free(*out);
+        capacity = 2 * *count;
+        if (!(*out = malloc(capacity * sizeof **out))) {
+            *count = 0;
+            return base_err_no_memory(call->err, "list fences");
+        }
+    }
+    return BASE_OK;
+}
+
+struct progress {
+    struct nodei_admin *call;
+    const struct base_table *table; /* the current one */
+    struct lsm_verify_report report;
+    uint64_t tables, ranges;
+};
+
+static void put_range(void *ctx, const struct lsm_fence *fence)
+{
+    struct progress *progress = ctx;
+    struct nodei_admin *call = progress->call;
+    progress->ranges++;
+    base_json_open_object(&call->json);
+    nodei_admin_slice(call, "keyspace", progress->table->keyspace);
+    nodei_admin_slice(call, "table", progress->table->name);
+    base_json_key(&call->json, "first_token");
+    base_json_i64(&call->json, fence->first);
+    base_json_key(&call->json, "last_token");
+    base_json_i64(&call->json, fence->last);
+    base_json_close_object(&call->json);
+}
+
+static int verify_table(struct nodei_admin *call, const struct base_table *table,
+                        struct lsm_table *stored, void *ctx)
+{
+    struct progress *progress = ctx;
+    struct lsm_fence *fences = NULL;
+    size_t count = 0;
+    (void)stored;
+    progress->table = table;
+    progress->tables++;
+    int rc = lsm_verify(call->node->store, table->id, NULL, &progress->report, call->err);
+    if (rc == BASE_OK)
+        rc = list_fences(call, &fences, &count);
+    for (size_t i = 0; i < count; i++)
+        if (base_uuid_equal(fences[i].table_id, table->id))
+            put_range(progress, &fences[i]);
+    free(fences);
+    return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* it was dropped meanwhile */
+}
+
+static int scrub_table(struct nodei_admin *call, const struct base_table *table,
+                       struct lsm_table *stored, void *ctx)
+{
+    struct progress *progress = ctx;
+    (void)stored;
+    progress->table = table;
+    progress->tables++;
+    int rc = lsm_scrub(call->node->store, table->id, NULL, &progress->report, put_range, progress,
+                       call->err);
+    return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+}
+
+static int accept_table(struct nodei_admin *call, const struct base_table *table,
+                        struct lsm_table *stored, void *ctx)
+{
+    (void)call, (void)table, (void)stored, (void)ctx;
+    return BASE_OK;
+}
+
+/* Removes the leading options from the arguments. `accepted` lists those of nodetool's options that
+ * ask for what the command always does. */
+static int skip_options(struct nodei_admin *call, const char *const *accepted)
+{
+    for (; call->arg_count && call->args[0][0] == '-'; call->args++, call->arg_count--) {
+        size_t i = 0;
+        while (accepted[i] && strcmp(accepted[i], call->args[0]) != 0)
+            i++;
+        if (!accepted[i])
+            return base_err_set(call->err, BASE_E_INVALID,
+                                "option %s is not supported; run the command without it",
+                                call->args[0]);
+    }
+    return BASE_OK;
+}
+
+/* Runs `fn` on the named tables. Leaves the JSON object open. */
+static int check_tables(struct nodei_admin *call, const char *const *options, nodei_table_fn fn,
+                        const char *ranges_key, struct progress *progress)
+{
+    int rc = skip_options(call, options);
+    if (rc == BASE_OK) /* a misspelt name must fail before any loss is accepted */
+        rc = nodei_admin_each_table(call, accept_table, NULL);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    base_json_key(&call->json, ranges_key);
+    base_json_open_array(&call->json);
+    rc = nodei_admin_each_table(call, fn, progress);
+    base_json_close_array(&call->json);
+    nodei_admin_u64(call, "tables", progress->tables);
+    nodei_admin_u64(call, "sstables", progress->report.sstables);
+    nodei_admin_u64(call, "index_files", progress->report.index_files);
+    nodei_admin_u64(call, "bytes", progress->report.bytes);
+    nodei_admin_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
+    nodei_admin_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
+    return rc;
+}
+
+int nodei_admin_verify(struct nodei_admin *call)
+{
+    static const char *const options[] = {"-e", "--extended-verify", "-f", "--force", NULL};
+    struct progress progress = {.call = call};
+    int rc = check_tables(call, options, verify_table, "fenced_ranges", &progress);
+    if (rc != BASE_OK)
+        return rc;
+    nodei_admin_bool(call, "ok",
+                     !progress.ranges && !progress.report.corrupt_sstables &&
+                         !progress.report.corrupt_index_files);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_scrub(struct nodei_admin *call)
+{
+    static const char *const options[] = {"-s", "--skip-corrupted", "-ns", "--no-snapshot", NULL};
+    struct progress progress = {.call = call};
+    int rc = check_tables(call, options, scrub_table, "lost_ranges", &progress);
+    if (rc != BASE_OK && progress.ranges)
+        base_err_wrap(call->err, rc, "stopped after some ranges were lost (the log lists them)");
+    if (rc != BASE_OK)
+        return rc;
+    if (progress.ranges)
+        nodei_admin_str(call, "warning", LOSS_WARNING);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_stop(struct nodei_admin *call)
+{
+    if (strcasecmp(call->args[0], "VERIFY") != 0 && strcasecmp(call->args[0], "SCRUB") != 0)
+        return base_err_set(call->err, BASE_E_INVALID,
+                            "cannot stop \"%s\": only VERIFY and SCRUB can be stopped",
+                            call->args[0]);
+    lsm_scrubber_cancel(call->node->store);
+    base_json_open_object(&call->json);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+/* Text. */
+
+static void show_findings(struct nodei_layout *l, struct base_slice json, const char *verb,
+                          const char *ranges_key, const char *label)
+{
+    struct base_json_walk range;
+    char size[32];
+    nodei_put(l, "%s %.0f tables: %.0f SSTables, %.0f index files, %s\n", verb,
+              nodei_number(json, "tables"), nodei_number(json, "sstables"),
+              nodei_number(json, "index_files"),
+              nodei_size_text(nodei_number(json, "bytes"), size, sizeof size));
+    double sstables = nodei_number(json, "corrupt_sstables");
+    double index_files = nodei_number(json, "corrupt_index_files");
+    if (sstables > 0)
+        nodei_put(l, "Corrupt or missing SSTables: %.0f\n", sstables);
+    if (index_files > 0)
+        nodei_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
+                  index_files);
+    base_json_walk_begin(&range, base_json_member(json, ranges_key));
+    while (nodei_next(l, &range)) {
+        nodei_put(l, "%s: ", label);
+        nodei_put_scalar(l, base_json_member(range.value, "keyspace"));
+        nodei_put(l, ".");
+        nodei_put_scalar(l, base_json_member(range.value, "table"));
+        nodei_put(l, ", tokens %.*s to %.*s\n",
+                  BASE_SLICE_ARG(base_json_member(range.value, "first_token")),
+                  BASE_SLICE_ARG(base_json_member(range.value, "last_token")));
+    }
+}
+
+void nodei_show_verify(struct nodei_layout *l, struct base_slice json)
+{
+    show_findings(l, json, "Verified", "fenced_ranges", "Fenced");
+    if (base_json_member(json, "fenced_ranges").len > strlen("[]"))
+        nodei_put(l, "Fenced ranges are fetched from other replicas. If there are none, restore a "
+                     "backup, or run `ringlet scrub` to accept the loss.\n");
+}
+
+void nodei_show_scrub(struct nodei_layout *l, struct base_slice json)
+{
+    show_findings(l, json, "Scrubbed", "lost_ranges", "Lost");
+    if (base_json_member(json, "warning").len)
+        nodei_put(l, "Warning: %s\n", LOSS_WARNING);
+}
