@@ -76,16 +76,17 @@ int repli_write_failure(const struct repli_unit *unit)
     return BASE_E_TIMEOUT;
 }
 
-/* Has every replica it, or will have it by a hint? Where the rules want no hint another one's
- * acknowledgment is all there is. */
+/* Returns true if every replica has the unit or will get it from a hint. A replica for which the
+ * rules want no hint is skipped if the consistency level is met. While the range moves, the level
+ * must be met among the old and among the new replicas, because either set may be dropped. */
 static bool unit_is_settled(const struct repli_unit *unit)
 {
-    unsigned acked = 0;
-    for (uint16_t i = 0; i < unit->slot_count; i++)
-        acked += unit->slots[i].state == REPLI_SLOT_ACKED;
+    bool is_met = true;
+    for (uint16_t i = 0; i < unit->scope_count; i++)
+        is_met &= unit->scopes[i].received >= unit->scopes[i].required;
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         const struct repli_slot *slot = &unit->slots[i];
-        bool unhinted = slot->hint == REPLI_HINT_NONE && !slot->self && acked > 0;
+        bool unhinted = slot->hint == REPLI_HINT_NONE && !slot->self && is_met;
         if (slot->state != REPLI_SLOT_ACKED && slot->hint != REPLI_HINT_KEPT && !slot->hopeless &&
             !unhinted)
             return false;

@@ -15,8 +15,8 @@ void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
 
 /* The node's own write (hints whose owner moved, replay of batches, what Paxos has chosen): as
  * repl_write_start, but it is OK only when every replica has acknowledged or has a hint that is
- * kept. Those that are not hinted by the rules (window, handoff off) do not count, if another one
- * has it. */
+ * kept. Those that are not hinted by the rules (window, handoff off) do not count, if the
+ * consistency level is met. */
 void repli_write_settle(struct repl *repl, struct repl_write *write);
 /* CLOSED: nothing may be written now. `client`: the request is one's (a drained node takes none).
  * */

@@ -4,6 +4,7 @@
  *
  * A change of the log reaches the store as in node/: a table that is made is opened first, then the
  * entry is appended, then tables are altered, truncated and dropped. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -13,6 +14,7 @@
 #include "base/row/index_terms.h"
 #include "base/row/mutation.h"
 #include "base/schema/tombstone_gc.h"
+#include "base/type/key.h"
 #include "catalog/catalog.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
@@ -25,7 +27,7 @@
 
 #define STORE_DIR "store"
 
-struct cluster_op {
+        struct cluster_op {
     struct cluster_event event;
     struct cluster_node *node;
     struct cluster_op *next, **prev;
@@ -243,6 +245,21 @@ static size_t record_len(const struct repl_store_op *op)
     return record ? (size_t)(in.p - op->group.data) : 0;
 }
 
+/* Writes the table, token and timestamps of a stored mutation to the trace file. */
+static void trace_mutation(struct cluster_node *node, const struct base_mutation *m)
+{
+    struct base_log *log = cluster_node_log(node);
+    const struct base_table *table =
+        log ? base_schema_table_by_id(repl_schema(node->repl), m->table_id) : NULL;
+    int64_t oldest, newest;
+    if (table && base_mutation_times(m, &oldest, &newest))
+        fprintf(node->world->trace.out,
+                "    %s stores %.*s.%.*s token %" PRId64 ", timestamps %" PRId64 " to %" PRId64
+                "\n",
+                node->address, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
+                base_token_get(m->pkey.data), oldest, newest);
+}
+
 static int store_write(struct cluster_node *node, struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);
@@ -253,6 +270,7 @@ static int store_write(struct cluster_node *node, struct repl_store_op *op)
             cluster_fail(node->world, "%s: a damaged mutation was given to the store",
                          node->address);
         count++;
+        trace_mutation(node, &m);
     }
     if (count != op->mutation_count || !count)
         cluster_fail(node->world, "%s: %zu mutations in a group that says %zu", node->address,
