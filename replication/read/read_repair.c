@@ -9,7 +9,9 @@
  *     up by rows that another one has deleted (short reads).
  *  2. What a replica had, merged with its difference, is the merged content of those bounds.
  *  3. A difference has what the replica lacks, not what it has: a row's cells that it has are left
- *     out. A row whose clustering values are written otherwise (1.0, 1.00) is sent whole. */
+ *     out. A row whose clustering values are written otherwise (1.0, 1.00) is sent whole.
+ *     So is a row of a materialized view that has a place: the merge keeps only the versions with
+ *     the latest place, and would discard the difference or the cells that it leaves out. */
 #include "base/row/mutation.h"
 #include "replication/read/read_private.h"
 
@@ -61,6 +63,13 @@ static bool liveness_same(const struct base_row *a, const struct base_row *b)
            a->expires_s == b->expires_s;
 }
 
+static bool has_view_place(const struct base_row *row)
+{
+    struct base_cells cells = base_cells_begin(row);
+    struct base_cell first;
+    return base_cells_next(&cells, &first) > 0 && first.column == BASE_COLUMN_PLACE;
+}
+
 /* Append what `theirs` (may be empty) lacks of `merged`: nothing, or a row. */
 static int put_lacking_row(struct base_slice merged, struct base_slice theirs, struct base_buf *out)
 {
@@ -90,11 +99,12 @@ static int put_lacking_row(struct base_slice merged, struct base_slice theirs, s
         rc = base_row_put_originals(&b, row.originals);
     if (rc == BASE_OK)
         rc = put_lacking_cells(&b, &row, &has, &any);
-    if (rc == BASE_OK && any)
+    if (rc == BASE_OK && any && !has_view_place(&row)) {
         base_row_end(&b);
-    else
-        out->len = start;
-    return rc;
+        return BASE_OK;
+    }
+    out->len = start;
+    return rc == BASE_OK && any ? base_buf_put_slice(out, merged) : rc;
 }
 
 /* A partition. */

@@ -442,6 +442,7 @@ static void draw_workloads(struct run *r, const struct settings *s, uint64_t see
     if (r->prompt) /* Its deadlines for hints assume that the schema does not change. */
         return;
     o->ddl_percent = all || rng_one_in(&rng, 2) ? 1 + (unsigned)rng_below(&rng, 5) : 0;
+    o->truncates = o->ddl_percent && rng_one_in(&rng, 2);
     if (all && !r->load.indexes)
         r->load.indexes = 20 + (unsigned)rng_below(&rng, 60);
     if (all && r->load.changes < 3)

@@ -1,6 +1,8 @@
 /* A node that joins, over the simulated cluster. What breaks without it: one whose disk is full
  * fetches the same rows for as long as it is, at its members' cost; one that begins anew brings
  * rows of its first try back, which were deleted meanwhile; one that goes on drops what it has. */
+#include "replication/write/write.h"
+#include "ring/members.h"
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
@@ -132,6 +134,39 @@ START_TEST(goes_on)
 }
 END_TEST
 
+static bool is_range_moving(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return repl_ring(world->nodes[0].repl)->moves_count > 0;
+}
+
+/* Without hints, a view update or a replayed batch is not settled while only the old replica of a
+ * moving range has it. Its record would be deleted, and the write lost with that replica. */
+START_TEST(settling_needs_the_new_replica)
+{
+    struct wt_write t;
+    size_t owners[2];
+    int k = 0;
+    begin(&(struct wt_options){.nodes = 4, .rf = 1, .tune = alone}, 200);
+    w.nodes[3].outside = false;
+    wt_start(3);
+    ck_assert(cluster_run_until(&w, is_range_moving, NULL, 60 * CLUSTER_S));
+    wt_isolate(3, true);
+    while (wt_owners(0, k, owners) < 2)
+        ck_assert_int_lt(++k, ROWS);
+    wt_write_init(&t, BASE_CL_ONE);
+    wt_add(&t, 0, k, 2, "derived", 0);
+    t.write.what.mutations = base_buf_view(&t.mutations);
+    cluster_node_sync_clock(&w.nodes[0]);
+    repli_event_begin(w.nodes[0].repl);
+    repli_write_settle(w.nodes[0].repl, &t.write);
+    repli_event_end(w.nodes[0].repl);
+    ck_assert_int_eq(wt_finish(&t), BASE_E_TIMEOUT);
+    wt_write_fini(&t);
+    wt_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("joins");
@@ -139,6 +174,7 @@ int main(void)
     tcase_add_test(tcase, full_disk);
     tcase_add_loop_test(tcase, begins_anew, 0, 6);
     tcase_add_loop_test(tcase, goes_on, 0, 16);
+    tcase_add_test(tcase, settling_needs_the_new_replica);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }

@@ -16,6 +16,7 @@ enum { NODES = 4, WRITES = 60 };
 static struct cluster_world w;
 static uint64_t seed;
 static unsigned copies; /* of each row */
+static bool without_hints;
 
 static const char *const views[] = {VL_CREATE_VIEW_BY_A("t"), VL_CREATE_VIEW_BY_B("t"),
                                     VL_CREATE_VIEW_BY_C("t")};
@@ -48,6 +49,7 @@ static void begin(size_t view_count, bool faults)
     o.nodes = NODES;
     o.seed = seed;
     o.done_percent = 50;
+    o.config.hinted_handoff_enabled = !without_hints;
     if (faults) {
         o.loss_permille = 30;
         o.repeat_permille = 30;
@@ -163,11 +165,11 @@ static bool has_ended(struct cluster_world *world, void *ctx)
     return ended;
 }
 
-static void repair(void)
+static void repair(const struct base_table *of)
 {
     for (size_t i = 0; i < NODES; i++) {
         struct repl_repair r = {.keyspace = BASE_SLICE_LIT("lab"),
-                                .tables = &vl.table->id,
+                                .tables = &of->id,
                                 .table_count = 1,
                                 .after = INT64_MIN,
                                 .upto = INT64_MAX,
@@ -250,8 +252,8 @@ static bool are_built(struct cluster_world *world, void *ctx)
 
 /* Comparing. */
 
-/* The live rows of all nodes' stores merged; or of one that has the place. */
-static void read_lines(const struct base_table *of, const struct base_table *view,
+/* Merges the live rows in the stores of the first `nodes` nodes. */
+static void read_lines(const struct base_table *of, const struct base_table *view, size_t nodes,
                        struct vl_lines *out)
 {
     struct base_source *sources[NODES], *merged;
@@ -261,13 +263,14 @@ static void read_lines(const struct base_table *of, const struct base_table *vie
     cmd.now_s = vl.now_s;
     const struct base_merge_options options = {
         .purge = {.now_s = cmd.now_s, .purgeable_ts = INT64_MAX, .live_only = true}};
-    for (size_t i = 0; i < NODES; i++)
+    for (size_t i = 0; i < nodes; i++)
         ck_ok(cluster_store_read(&w.nodes[i], &cmd, &sources[i], &err), err);
-    ck_ok(base_merge_open(sources, NODES, &options, &merged, &err), err);
+    ck_ok(base_merge_open(sources, nodes, &options, &merged, &err), err);
     vl_read_lines(merged, &cmd, of, view, out);
 }
 
-static void compare(void)
+/* Compares the table on all nodes with the views on the first `nodes` nodes. */
+static void compare(size_t nodes)
 {
     static struct vl_lines expected, found;
     char what[32];
@@ -277,8 +280,8 @@ static void compare(void)
     const struct base_table *t = base_schema_table(now, S("lab"), S("t"));
     ck_assert_uint_eq(t->view_count, BASE_COUNT(views));
     for (size_t v = 0; v < t->view_count; v++) {
-        read_lines(t, t->views[v], &expected);
-        read_lines(t->views[v], t->views[v], &found);
+        read_lines(t, t->views[v], NODES, &expected);
+        read_lines(t->views[v], t->views[v], nodes, &found);
         ck_assert(vl_equal(what, t->views[v], &expected, &found));
     }
 }
@@ -321,7 +324,7 @@ START_TEST(follow)
         begin(BASE_COUNT(views), false);
         write_many(false);
         settle();
-        compare();
+        compare(NODES);
         end();
     }
 }
@@ -339,14 +342,14 @@ START_TEST(at_once)
             write_one(&writes[0]);
             ck_assert(cluster_run_until(&w, all_done, &one, 60 * CLUSTER_S));
             writes_fini(1);
-            compare();
+            compare(NODES);
         }
         settle();
         for (size_t i = 0; i < NODES; i++)
             cluster_node_kill(&w.nodes[i], true);
         start_all();
         settle();
-        compare();
+        compare(NODES);
         end();
     }
     copies = 0;
@@ -359,11 +362,35 @@ START_TEST(with_faults)
         begin(BASE_COUNT(views), true);
         write_many(true);
         settle();
-        repair();
+        repair(vl.table);
         settle();
-        compare();
+        compare(NODES);
         end();
     }
+}
+END_TEST
+
+/* Repairing only the views brings a replica that missed writes up to date. */
+START_TEST(views_are_repaired)
+{
+    copies = NODES;
+    without_hints = vl.no_ttl = true;
+    for (seed = 1; seed <= scale_rounds(10); seed++) {
+        begin(BASE_COUNT(views), false);
+        write_many(false);
+        settle();
+        cluster_node_stop(&w.nodes[0]);
+        vl.ts_base = 20;
+        write_many(false);
+        vl.ts_base = 0;
+        settle();
+        for (size_t v = 0; v < vl.table->view_count; v++)
+            repair(vl.table->views[v]);
+        compare(1);
+        end();
+    }
+    copies = 0;
+    without_hints = vl.no_ttl = false;
 }
 END_TEST
 
@@ -382,9 +409,9 @@ START_TEST(built_under_way)
         ck_assert_msg(cluster_run_until(&w, are_built, NULL, 600 * CLUSTER_S),
                       "seed %llu: the views are not built", (unsigned long long)seed);
         settle();
-        repair();
+        repair(vl.table);
         settle();
-        compare();
+        compare(NODES);
         end();
     }
 }
@@ -401,5 +428,10 @@ int main(void)
     tcase_add_test(tcase, with_faults);
     tcase_add_test(tcase, built_under_way);
     suite_add_tcase(suite, tcase);
+    TCase *repairs = tcase_create("repairs");
+    tcase_add_checked_fixture(repairs, setup, teardown);
+    tcase_set_timeout(repairs, 120);
+    tcase_add_test(repairs, views_are_repaired);
+    suite_add_tcase(suite, repairs);
     return ck_main(suite);
 }
