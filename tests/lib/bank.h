@@ -24,7 +24,7 @@ struct bank_account {
 
 enum bank_kind {
     BANK_TRANSFER, /* from accounts[0] to accounts[1], if the first has enough */
-    BANK_WITHDRAW, /* from accounts[0] to accounts[2], if accounts[0] and [1] have enough together */
+    BANK_WITHDRAW, /* from accounts[0] to accounts[2], if the first two together have enough */
     BANK_AUDIT,    /* reads all accounts in order */
 };
 

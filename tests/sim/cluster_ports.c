@@ -27,7 +27,7 @@
 
 #define STORE_DIR "store"
 
-        struct cluster_op {
+struct cluster_op {
     struct cluster_event event;
     struct cluster_node *node;
     struct cluster_op *next, **prev;
