@@ -7,7 +7,9 @@
 #include "lsm/fence.h"
 #include "node/admin/admin_private.h"
 #include "node/admin/render.h"
+#include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "replication/replication.h"
 
 #define LOSS_WARNING                                                                               \
     "Rows in the lost ranges may be missing or out of date, and deleted rows may return. If "      \
@@ -32,7 +34,7 @@ static int list_fences(struct nodei_admin *call, struct lsm_fence **out, size_t 
 
 struct progress {
     struct nodei_admin *call;
-    const struct base_table *table; /* the current one */
+    struct base_slice keyspace, table; /* the names of the current table */
     struct lsm_verify_report report;
     uint64_t tables, ranges;
 };
@@ -43,8 +45,8 @@ static void put_range(void *ctx, const struct lsm_fence *fence)
     struct nodei_admin *call = progress->call;
     progress->ranges++;
     base_json_open_object(&call->json);
-    nodei_admin_slice(call, "keyspace", progress->table->keyspace);
-    nodei_admin_slice(call, "table", progress->table->name);
+    nodei_admin_slice(call, "keyspace", progress->keyspace);
+    nodei_admin_slice(call, "table", progress->table);
     base_json_key(&call->json, "first_token");
     base_json_i64(&call->json, fence->first);
     base_json_key(&call->json, "last_token");
@@ -59,7 +61,8 @@ static int verify_table(struct nodei_admin *call, const struct base_table *table
     struct lsm_fence *fences = NULL;
     size_t count = 0;
     (void)stored;
-    progress->table = table;
+    progress->keyspace = table->keyspace;
+    progress->table = table->name;
     progress->tables++;
     int rc = lsm_verify(call->node->store, table->id, NULL, &progress->report, call->err);
     if (rc == BASE_OK)
@@ -76,11 +79,34 @@ static int scrub_table(struct nodei_admin *call, const struct base_table *table,
 {
     struct progress *progress = ctx;
     (void)stored;
-    progress->table = table;
+    progress->keyspace = table->keyspace;
+    progress->table = table->name;
     progress->tables++;
     int rc = lsm_scrub(call->node->store, table->id, NULL, &progress->report, put_range, progress,
                        call->err);
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+}
+
+/* Scrubs the node-local tables of a standalone store. A running member must recover them by itself
+ * (decision 47): lifting a fence on its Paxos state would let it vote too early. */
+static int scrub_local_tables(struct nodei_admin *call, struct progress *progress)
+{
+    static const struct {
+        const struct base_uuid *id;
+        const char *name;
+    } tables[] = {
+        {&repl_paxos_table_id, "paxos"},       {&repl_paxos_done_table_id, "paxos_done"},
+        {&repl_hints_table_id, "hints"},       {&repl_batches_table_id, "batches"},
+        {&repl_views_table_id, "view_builds"},
+    };
+    int rc = BASE_OK;
+    progress->keyspace = BASE_SLICE_LIT("system");
+    for (size_t i = 0; i < BASE_COUNT(tables) && rc == BASE_OK; i++) {
+        progress->table = base_slice_str(tables[i].name);
+        rc = lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report, put_range,
+                       progress, call->err);
+    }
+    return rc;
 }
 
 static int accept_table(struct nodei_admin *call, const struct base_table *table,
@@ -119,6 +145,9 @@ static int check_tables(struct nodei_admin *call, const char *const *options, no
     base_json_key(&call->json, ranges_key);
     base_json_open_array(&call->json);
     rc = nodei_admin_each_table(call, fn, progress);
+    if (rc == BASE_OK && fn == scrub_table && call->arg_count == 0 &&
+        !nodei_is_clustered(call->node))
+        rc = scrub_local_tables(call, progress);
     base_json_close_array(&call->json);
     nodei_admin_u64(call, "tables", progress->tables);
     nodei_admin_u64(call, "sstables", progress->report.sstables);

@@ -33,3 +33,10 @@ int nodei_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *
     *count = found;
     return BASE_OK;
 }
+
+int nodei_change_fence(struct lsm_store *store, const struct repl_fence *fence,
+                       struct base_err *err)
+{
+    return fence->id ? lsm_fence_clear(store, fence->table_id, fence->id, err)
+                     : lsm_fence_raise(store, fence->table_id, fence->first, fence->last, err);
+}

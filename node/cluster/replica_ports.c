@@ -24,6 +24,7 @@
 #include "node/client.h"
 #include "node/cluster/blocks_port.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/fence_port.h"
 #include "node/cluster/owned.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -272,11 +273,10 @@ static void sync_store(struct nodei_worker *worker, struct repl_store_op *op)
     nodei_leave(worker->writer.session);
 }
 
-static void clear_fence(struct nodei_worker *worker, struct repl_store_op *op)
+static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter(worker->writer.session);
-    op->rc =
-        lsm_fence_clear(worker->work->node->store, op->fence->table_id, op->fence->id, &op->err);
+    op->rc = nodei_change_fence(worker->work->node->store, op->fence, &op->err);
     nodei_leave(worker->writer.session);
 }
 
@@ -318,7 +318,7 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
     else if (op->kind == REPL_STORE_WRITE)
         write_alone(&worker->writer, op);
     else if (op->kind == REPL_STORE_CLEAR_FENCE)
-        clear_fence(worker, op);
+        change_fence(worker, op);
     else if (op->kind == REPL_STORE_COUNT)
         count(worker, op);
     else

@@ -161,7 +161,7 @@ struct repl_store_op {
     /* REPAIR_BEGIN, REPAIR_END. May take seconds. */
     struct repl_store_repair *repair;
     struct repl_blocks *blocks; /* BLOCKS: the issuer's until done */
-    /* CLEAR_FENCE: makes earlier writes durable, then removes this fence (lsm_fence_clear). */
+    /* CLEAR_FENCE: calls lsm_fence_clear, or lsm_fence_raise for a new fence, whose id is 0. */
     const struct repl_fence *fence;
     /* Result: NOTFOUND: no such table here; OVERLOADED, NOSPACE, STOPPED, IO, CORRUPT, NOMEM. */
     int rc;

@@ -5,6 +5,7 @@
  * Rows are keyed by the user's partition, then the table, so a range's are together. A row's
  * timestamp is the ballot: what is later wins, and what ends a ballot ends all before it. What is
  * accepted and not done is little, and read once, at the start. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -137,7 +138,8 @@ struct load {
     struct repl_store_op store_op;
     struct repl *repl;
     struct base_read cmd;
-    struct base_buf found; /* table id, pkey as bytes, ballot and mutation as bytes */
+    struct base_buf found;  /* table id, pkey as bytes, ballot and mutation as bytes */
+    struct repl_fence loss; /* the fence that is being raised */
 };
 
 static int add_found(struct base_buf *found, const struct base_item *item, struct base_slice pkey,
@@ -204,11 +206,35 @@ static int take(struct repl *repl, struct base_slice found)
     return BASE_OK;
 }
 
+static void load_done(struct repl_store_op *store_op);
+
+/* Raises load->loss. Returns true if that has ended already; otherwise `load_done` follows. */
+static bool raise_fence(struct repl *repl, struct load *load)
+{
+    const struct base_table *table = base_schema_table_by_id(repl->schema, load->loss.table_id);
+    base_logf(repl->ports.log, BASE_LOG_ERROR,
+              "table %.*s.%.*s: fencing tokens [%" PRId64 ", %" PRId64 "]: lost Paxos state may "
+              "have held a committed transaction, and there is no other replica; restore a backup, "
+              "or run `scrub` to accept the loss",
+              BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), load->loss.first,
+              load->loss.last);
+    load->store_op = (struct repl_store_op){
+        .kind = REPL_STORE_CLEAR_FENCE, .done = load_done, .fence = &load->loss};
+    return repli_store_submit(repl, &load->store_op) == REPL_DONE;
+}
+
 static void loaded(struct repl *repl, struct load *load)
 {
     struct repli_paxos *part = repl->paxos;
-    int rc = load->store_op.rc;
     repli_fences_refresh(repl); /* The acceptor must not vote before it knows of a loss. */
+    while (load->store_op.rc == BASE_OK && repli_paxos_find_unfenced_loss(repl, &load->loss)) {
+        if (repl->closing)
+            load->store_op.rc = BASE_E_CLOSED;
+        else if (!raise_fence(repl, load))
+            return;
+        repli_fences_refresh(repl);
+    }
+    int rc = load->store_op.rc;
     if (rc == BASE_OK)
         rc = take(repl, base_buf_view(&load->found));
     if (rc == BASE_OK) {

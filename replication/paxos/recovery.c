@@ -13,7 +13,10 @@
  * 3. The fences are released when all members have.
  *
  * If the intact replicas of a partition are not a majority (replication factor 2, or several
- * losses), step 3 needs this node. It then votes in the rounds that complete earlier values. */
+ * losses), step 3 needs this node. It then votes in the rounds that complete earlier values.
+ *
+ * If a partition has no other replica, a lost value may be a committed transaction of which no copy
+ * exists. The loss then becomes a fence on the partition's own table, which only `scrub` lifts. */
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -267,6 +270,70 @@ void repli_paxos_on_fences(struct repl *repl)
     repli_timer_arm(repl, &r->timer, r->quiet_ns);
 }
 
+/* Partitions without another replica. */
+
+/* Returns whether this node is the only replica of any token in [first, last]. */
+static bool is_only_replica(struct repl *repl, const struct base_table *table, int64_t first,
+                            int64_t last)
+{
+    const struct ring_placement *placement =
+        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+    if (!placement)
+        return true; /* Memory is exhausted, and a needless fence is the safe mistake. */
+    for (const struct ring_range *range = ring_placement_find(placement, first);; range++) {
+        if (range->read.count == 1 && ring_set_has(&range->read, repli_self(repl)))
+            return true;
+        if (range->upto >= last)
+            return false;
+    }
+}
+
+/* Returns whether one salvaged fence of the table covers all of [first, last]. */
+static bool is_fenced(const struct repl *repl, struct base_uuid table_id, int64_t first,
+                      int64_t last)
+{
+    for (size_t i = 0; i < repl->fence_count; i++) {
+        const struct repl_fence *fence = &repl->fences[i].range;
+        if (base_uuid_equal(fence->table_id, table_id) && !fence->is_pending &&
+            fence->first <= first && last <= fence->last)
+            return true;
+    }
+    return false;
+}
+
+/* With one replica only transactions use Paxos. A transaction needs a transactional table, but an
+ * SQL transaction may write the user's other tables with it. */
+static bool may_be_in_transaction(const struct base_schema *schema, const struct base_table *table)
+{
+    static const char system[] = "system_";
+    if (table->view || (table->keyspace.len >= strlen(system) &&
+                        memcmp(table->keyspace.data, system, strlen(system)) == 0))
+        return table->options.transactional;
+    for (size_t i = 0; i < schema->table_count; i++)
+        if (schema->tables_by_id[i]->options.transactional)
+            return true;
+    return false;
+}
+
+bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
+{
+    for (size_t i = 0; i < repl->fence_count && repli_self(repl) >= 0; i++) {
+        const struct repl_fence *lost = &repl->fences[i].range;
+        if (lost->is_pending || !base_uuid_equal(lost->table_id, repl_paxos_table_id))
+            continue;
+        for (size_t t = 0; t < repl->schema->table_count; t++) {
+            const struct base_table *table = repl->schema->tables_by_id[t];
+            *out = (struct repl_fence){
+                .table_id = table->id, .first = lost->first, .last = lost->last};
+            if (!is_fenced(repl, table->id, lost->first, lost->last) &&
+                is_only_replica(repl, table, lost->first, lost->last) &&
+                may_be_in_transaction(repl->schema, table))
+                return true;
+        }
+    }
+    return false;
+}
+
 /* What the acceptor may do. */
 
 enum progress { PROGRESS_NONE, PROGRESS_ANSWERED, PROGRESS_SETTLED };
@@ -312,7 +379,11 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
     const struct ring_placement *placement = placement_of(repl, i->table_id);
     if (!placement)
         return false;
-    const struct ring_range *range = ring_placement_find(placement, base_token_get(i->pkey));
+    const int64_t token = base_token_get(i->pkey);
+    const struct ring_range *range = ring_placement_find(placement, token);
+    /* A vote would let a transaction's other partitions void it because this part is missing. */
+    if (range->read.count == 1 && is_fenced(repl, i->table_id, token, token))
+        return false;
     const enum progress progress = range_progress(repl, range);
     const bool holds_old_value = i->accepted && i->opened_ns < repl->paxos->recovery->quiet_ns;
     if (progress == PROGRESS_SETTLED && !holds_old_value)

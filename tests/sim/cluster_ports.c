@@ -19,6 +19,7 @@
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "node/cluster/blocks_port.h"
+#include "node/cluster/fence_port.h"
 #include "node/cluster/owned.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
@@ -393,7 +394,7 @@ static void store_carry_out(struct cluster_node *node, struct repl_store_op *op)
         op->rc = store_repair(node, op);
         break;
     case REPL_STORE_CLEAR_FENCE:
-        op->rc = lsm_fence_clear(node->store, op->fence->table_id, op->fence->id, &op->err);
+        op->rc = nodei_change_fence(node->store, op->fence, &op->err);
         break;
     case REPL_STORE_BLOCKS:
         op->rc = node->fs ? nodei_blocks_do(node->store, op->blocks, &op->err) : BASE_OK;
