@@ -66,6 +66,7 @@ void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats)
 
 void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
 {
+    lsmi_report_set_aside(store, report);
     struct lsmi_log_stats log;
     struct base_err err;
     lsmi_log_get_stats(store->log, &log);

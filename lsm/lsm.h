@@ -236,6 +236,19 @@ BASE_MUST int lsm_clean_soon(struct lsm_store *store, struct base_err *err);
 BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
                           const struct lsm_wait *wait, struct base_err *err);
 
+/* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
+ * without leaving tombstones. If there are any, it flushes the table and waits for a major
+ * compaction. The caller must keep writes to these ranges away, and must not call lsm_table_own
+ * meanwhile. After a failure some of the rows may remain. */
+BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens,
+                                size_t count, struct base_err *err);
+/* If the table has anything in these token ranges, flushes it and makes durable hard links to all
+ * its SSTables in LSM_SET_ASIDE_DIR/KEYSPACE.TABLE of the store's directory. The store never reads
+ * or removes them. *linked says whether there was anything. Repeating it is harmless. */
+#define LSM_SET_ASIDE_DIR "set_aside"
+BASE_MUST int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens,
+                                  size_t count, bool *linked, struct base_err *err);
+
 /* Whole blocks, from the store of one node to that of another (lsm/export.c, lsm/import.c). Exports
  * and imports are known by numbers; those that are open when the store closes end then. */
 

@@ -212,6 +212,7 @@ struct lsm_store {
      * taken); how many were; it is in the log that it is full */
     _Atomic uint64_t refused_ns, refused;
     atomic_bool full_said;
+    atomic_bool nothing_set_aside; /* LSM_SET_ASIDE_DIR was absent or empty at the last check */
     _Atomic uint64_t memtable_bytes, flushing_bytes;
     _Atomic uint64_t flushed_bytes, flushes, compactions, compacted_read, compacted_written;
     /* write.c: logged groups that memtables had no memory for, each as position le64, length le64
@@ -242,6 +243,8 @@ int64_t lsmi_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_
 struct lsmi_owned *lsmi_owned_new(const struct lsm_tokens *tokens, size_t count);
 struct lsmi_owned *lsmi_owned_acquire(struct lsm_table *table);
 void lsmi_owned_release(struct lsmi_owned *owned);
+/* Adds the state data_set_aside until the operator has removed the files. */
+void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report);
 
 /* repaired.c. NULL: nothing is repaired. */
 

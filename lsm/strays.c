@@ -5,8 +5,11 @@
  * tokens at hand once the inputs of a merge are chosen cover all rows in them that belong here. */
 #include "lsm/store_private.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/fs.h"
+#include "base/health/degraded.h"
 #include "base/row/merge.h"
 #include "base/row/read.h"
 
@@ -39,14 +42,19 @@ void lsmi_owned_release(struct lsmi_owned *owned)
         free(owned);
 }
 
-void lsm_table_own(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count)
+/* Takes over the reference to `owned`, and returns that of the previous set. */
+static struct lsmi_owned *swap_owned(struct lsm_table *table, struct lsmi_owned *owned)
 {
-    struct lsmi_owned *owned = lsmi_owned_new(tokens, count);
     pthread_mutex_lock(&table->lock);
     struct lsmi_owned *old = table->owned;
     table->owned = owned;
     pthread_mutex_unlock(&table->lock);
-    lsmi_owned_release(old);
+    return old;
+}
+
+void lsm_table_own(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count)
+{
+    lsmi_owned_release(swap_owned(table, lsmi_owned_new(tokens, count)));
 }
 
 /* Is anything in (after, upto]? */
@@ -128,4 +136,139 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
         return rc;
     rc = lsm_flush(store, table, wait, err);
     return rc == BASE_OK ? lsm_compact(store, table, wait, err) : rc;
+}
+
+/* Discarding ranges. */
+
+/* A repair can move an SSTable into a group that the major compaction has already passed. */
+#define DISCARD_ATTEMPTS_MAX 4
+
+static int find_rows(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+                     bool *found, struct base_err *err)
+{
+    int rc = BASE_OK;
+    *found = false;
+    for (size_t i = 0; rc == BASE_OK && !*found && i < count; i++)
+        rc = look(table, tokens[i].after, tokens[i].upto, found, err);
+    return rc;
+}
+
+/* Returns the set of all tokens outside the given ranges, or NULL if memory runs out. */
+static struct lsmi_owned *new_complement(const struct lsm_tokens *tokens, size_t count)
+{
+    struct lsm_tokens *others = malloc((count + 1) * sizeof *others);
+    size_t n = 0;
+    for (size_t i = 0; others && i <= count; i++) {
+        others[n] = (struct lsm_tokens){i > 0 ? tokens[i - 1].upto : INT64_MIN,
+                                        i < count ? tokens[i].after : INT64_MAX};
+        n += others[n].after < others[n].upto;
+    }
+    struct lsmi_owned *owned = others ? lsmi_owned_new(others, n) : NULL;
+    free(others);
+    return owned;
+}
+
+int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+                      struct base_err *err)
+{
+    bool found;
+    int rc = find_rows(table, tokens, count, &found, err);
+    if (rc != BASE_OK || !found)
+        return rc;
+    struct lsmi_owned *others = new_complement(tokens, count);
+    if (!others)
+        return base_err_no_memory(err, "discard rows");
+    struct lsmi_owned *owned = swap_owned(table, others);
+    for (int attempt = 0; rc == BASE_OK && found && attempt < DISCARD_ATTEMPTS_MAX; attempt++) {
+        rc = lsm_flush(table->store, table, NULL, err);
+        if (rc == BASE_OK)
+            rc = lsm_compact(table->store, table, NULL, err);
+        if (rc == BASE_OK)
+            rc = find_rows(table, tokens, count, &found, err);
+    }
+    lsmi_owned_release(swap_owned(table, owned));
+    if (rc == BASE_OK && found)
+        rc = base_err_set(err, BASE_E_BUSY, "the ranges are still being written");
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "discard rows");
+}
+
+/* Setting files aside. */
+
+static void get_set_aside_dir(const struct lsm_store *store, char path[LSMI_PATH_MAX])
+{
+    snprintf(path, LSMI_PATH_MAX, "%s/" LSM_SET_ASIDE_DIR, store->dir);
+}
+
+static int link_sstables(struct lsm_table *table, const char *dir, struct base_err *err)
+{
+    struct lsmi_view *view = lsmi_view_acquire(table);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < view->sstable_count; i++) {
+        char from[LSMI_PATH_MAX], to[3 * LSMI_PATH_MAX];
+        lsmi_sstable_path(table->store, lsmi_sst_info(view->sstables[i])->id, from);
+        snprintf(to, sizeof to, "%s%s", dir, strrchr(from, '/'));
+        rc = base_fs_link(table->store->options.fs, from, to, err);
+        if (rc == BASE_E_EXISTS) { /* from an interrupted attempt: SSTable IDs are not reused */
+            base_err_clear(err);
+            rc = BASE_OK;
+        }
+    }
+    lsmi_view_release(view);
+    return rc;
+}
+
+int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+                        bool *linked, struct base_err *err)
+{
+    struct lsm_store *store = table->store;
+    struct base_fs *fs = store->options.fs;
+    char root[LSMI_PATH_MAX], dir[2 * LSMI_PATH_MAX];
+    int rc = find_rows(table, tokens, count, linked, err);
+    if (rc == BASE_E_CORRUPT) { /* the readable blocks are worth keeping */
+        base_err_clear(err);
+        rc = BASE_OK;
+        *linked = true;
+    }
+    if (rc != BASE_OK || !*linked)
+        return rc;
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    get_set_aside_dir(store, root);
+    snprintf(dir, sizeof dir, "%s/%s", root, desc->desc.name);
+    lsmi_desc_release(desc);
+    rc = lsm_flush(store, table, NULL, err);
+    if (rc == BASE_OK)
+        rc = base_fs_mkdir(fs, root, err);
+    if (rc == BASE_OK)
+        rc = base_fs_mkdir(fs, dir, err);
+    if (rc == BASE_OK)
+        rc = link_sstables(table, dir, err);
+    const char *const changed[] = {dir, root, store->dir};
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(changed); i++)
+        rc = base_fs_sync_dir(fs, changed[i], err);
+    atomic_store(&store->nothing_set_aside, false);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "set data aside in %s", dir);
+}
+
+static int count_name(void *ctx, const char *name)
+{
+    (void)name;
+    ++*(size_t *)ctx;
+    return 0;
+}
+
+void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report)
+{
+    char dir[LSMI_PATH_MAX];
+    size_t tables = 0;
+    struct base_err err;
+    /* The flag is set first, so that a concurrent lsm_table_set_aside is not missed. */
+    if (atomic_exchange(&store->nothing_set_aside, true))
+        return;
+    get_set_aside_dir(store, dir);
+    int rc = base_fs_list(store->options.fs, dir, count_name, &tables, &err);
+    if (tables || (rc != BASE_OK && rc != BASE_E_NOTFOUND))
+        atomic_store(&store->nothing_set_aside, false);
+    if (tables)
+        base_degraded_add(report, BASE_DEGRADED_DATA_SET_ASIDE,
+                          "%s holds outdated files of %zu tables", dir, tables);
 }

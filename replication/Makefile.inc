@@ -87,6 +87,7 @@ libreplication_la_SOURCES = \
 	replication/repair/jobs.c \
 	replication/repair/marking.c \
 	replication/repair/marks.c \
+	replication/repair/old_copy.c \
 	replication/repair/repair.c \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \

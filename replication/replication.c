@@ -250,10 +250,23 @@ static const struct repli_part behind_part = {.on_epoch = behind_on_epoch};
 
 /* What replication/ does, in the order of opening. */
 static const struct repli_part *const parts[] = {
-    &repli_snitch_part,  &repli_gossip_part, &repli_guest_part,    &repli_metadata_part,
-    &repli_join_part,    &repli_hints_part,  &repli_batchlog_part, &repli_view_build_part,
-    &repli_writes_part,  &repli_reads_part,  &repli_paxos_part,    &repli_streaming_part,
-    &repli_repairs_part, &repli_heal_part,   &behind_part,         NULL,
+    &repli_snitch_part,
+    &repli_gossip_part,
+    &repli_guest_part,
+    &repli_metadata_part,
+    &repli_join_part,
+    &repli_hints_part,
+    &repli_batchlog_part,
+    &repli_view_build_part,
+    &repli_writes_part,
+    &repli_reads_part,
+    &repli_paxos_part,
+    &repli_streaming_part,
+    &repli_old_copy_part,
+    &repli_repairs_part,
+    &repli_heal_part,
+    &behind_part,
+    NULL,
 };
 
 static int open_parts(struct repl *repl, const struct repl_initial *initial, struct base_err *err)
@@ -283,6 +296,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     repl->schema = base_schema_acquire(initial->schema);
     repl->ring = ring_state_acquire(initial->ring);
     repl->version = ring_version(repl->ring);
+    repl->horizon_epoch = ring_repaired_s(repl->ring) ? repl->ring->epoch : 0;
     repl->behind_end = &repl->behind;
     repl->behind_timer.fired = behind_timed_out;
     repl->next_id = 1;

@@ -12,7 +12,7 @@
 #include "ring/ring.h"
 #include "ring/ring_private.h"
 
-enum { VERSION = 2, VERSION_WITHOUT_VERSIONS = 1, KINDS = RING_CHANGE_LEAVE_OUT + 1 };
+enum { VERSION = 2, VERSION_WITHOUT_VERSIONS = 1, KINDS = RING_CHANGE_REBUILD + 1 };
 
 /* What a kind carries beside the host. */
 enum { PLACE = 1, TOKENS = 2, CLUSTER = 4, OTHER = 8, SPANS = 16, REPAIR = 32, LOST = 128 };
@@ -31,7 +31,7 @@ static const uint8_t parts_of[KINDS] = {
 static bool is_kind(unsigned kind)
 {
     return kind < KINDS && (parts_of[kind] || kind == RING_CHANGE_LEAVE ||
-                            kind == RING_CHANGE_REMOVE || kind == RING_CHANGE_LEAVE_OUT);
+                            kind == RING_CHANGE_REMOVE || ringi_leaves_out(kind));
 }
 
 static bool spans_valid(const struct ring_change *c)
@@ -382,7 +382,8 @@ static int may_be_left_out(const struct ring_state *state, const struct ring_cha
         return base_err_set(err, BASE_E_EXISTS, "the member is left out already");
     if (state->members[member].state != RING_MEMBER_NORMAL)
         return base_err_set(err, BASE_E_INVALID, "the member is joining or leaving: removenode");
-    const char *need = ringi_need_of(state, (uint16_t)member);
+    const char *need =
+        c->kind == RING_CHANGE_REBUILD ? NULL : ringi_need_of(state, (uint16_t)member);
     return need ? base_err_set(err, BASE_E_BUSY, "%s. Start it again, or removenode", need)
                 : BASE_OK;
 }
@@ -430,6 +431,7 @@ static int may_apply(const struct ring_state *state, const struct ring_change *c
     case RING_CHANGE_RECOVER:
         return ringi_may_recover(state, c, err);
     case RING_CHANGE_LEAVE_OUT:
+    case RING_CHANGE_REBUILD:
         return may_be_left_out(state, c, err);
     }
     return base_err_set(err, BASE_E_INVALID, "topology change: its kind is none");
@@ -493,7 +495,7 @@ static void edit_members(struct ring_state *next, const struct ring_change *c)
         m->voter = false;
         m->token_count = 0;
         m->left_out = false;
-    } else if (c->kind == RING_CHANGE_LEAVE_OUT) {
+    } else if (ringi_leaves_out(c->kind)) {
         m->state = RING_MEMBER_JOINING;
         m->left_out = true;
         m->voter = false;

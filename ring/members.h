@@ -171,6 +171,9 @@ enum ring_change_kind {
      * all rows anew when it is back. Refused (BUSY) where another one that was left out has the
      * same ranges, or rows are on their way that it alone has. */
     RING_CHANGE_LEAVE_OUT = 14,
+    /* As LEAVE_OUT, but proposed by the member itself because its data is too old to be served. It
+     * is not refused when another member of the same ranges is left out: their rows are useless. */
+    RING_CHANGE_REBUILD = 15,
 };
 #define RING_LOST_MAX (RING_MEMBERS_MAX - 1)
 struct ring_span { /* a keyspace's tokens (after, upto] */
@@ -269,7 +272,7 @@ struct ring_placement {
     } * dcs;
     size_t dc_count;
     bool per_dc;        /* NetworkTopologyStrategy */
-    int64_t repaired_s; /* ring_repaired_s; INT64_MAX where there is one replica */
+    int64_t repaired_s; /* ring_repaired_s; INT64_MAX where there is one replica and no move */
     int refs;
 };
 /* Of the keyspace of that name: with its moves (empty: as if all had arrived).

@@ -196,7 +196,7 @@ static int maker_init(struct maker *m, const struct ringi_step *step)
             m->gone = m->subject;
         else if (step->change->kind == RING_CHANGE_REPLACE)
             m->gone = (uint16_t)ring_member_find(step->next, step->change->other);
-        else if (step->change->kind == RING_CHANGE_LEAVE_OUT)
+        else if (ringi_leaves_out(step->change->kind))
             m->left_out = m->subject;
     }
     return BASE_OK;

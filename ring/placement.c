@@ -408,7 +408,8 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
         rc = lay_moves(p, moves);
     if (rc == BASE_E_NOMEM)
         base_err_set(err, rc, "replication: out of memory");
-    p->repaired_s = p->rf_total > 1 ? ring_repaired_s(state) : INT64_MAX;
+    /* While ranges move, a factor of 1 still has its former replicas, which may lack deletions. */
+    p->repaired_s = p->rf_total > 1 || moves ? ring_repaired_s(state) : INT64_MAX;
     if (rc == BASE_OK)
         *out = p;
     else

@@ -67,4 +67,9 @@ struct ringi_step { /* from one snapshot to the next */
 /* The next snapshot's moves and fence. NOMEM. */
 BASE_MUST int ringi_moves_make(struct ringi_step *step);
 
+static inline bool ringi_leaves_out(unsigned kind)
+{
+    return kind == RING_CHANGE_LEAVE_OUT || kind == RING_CHANGE_REBUILD;
+}
+
 #endif

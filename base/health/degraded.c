@@ -42,6 +42,14 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                    "token ranges are fenced because of corrupt or missing files",
                                    "They are fetched from other replicas; if there are none, "
                                    "restore a backup or run `ringlet scrub`."},
+    [BASE_DEGRADED_DATA_TOO_OLD] = {"data_too_old", BASE_E_STOPPED,
+                                    "the node started from an old copy of its data directory",
+                                    "Keep the other members running; the node rebuilds its data "
+                                    "from them."},
+    [BASE_DEGRADED_DATA_SET_ASIDE] = {"data_set_aside", BASE_OK,
+                                      "outdated files were moved to store/set_aside",
+                                      "Delete that directory when the node has been rebuilt and no "
+                                      "rows are missing."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

@@ -594,6 +594,12 @@ static int load_initial(struct node *node, struct repl_initial *initial, struct 
         rc = BASE_OK;
     }
     initial->acceptor = base_buf_view(acceptor);
+    if (rc == BASE_OK && !node->guest)
+        rc = cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err);
+    if (rc == BASE_E_NOTFOUND) {
+        base_err_clear(err);
+        rc = BASE_OK;
+    }
     return rc;
 }
 

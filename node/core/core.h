@@ -417,11 +417,23 @@ bool nodei_was_truncated(const struct base_table *before, const struct base_tabl
  * the two schemas. Call it before the tables' data is removed and before `after` is published. */
 void nodei_refuse_truncated_writes(struct lsm_store *store, const struct base_schema *before,
                                    const struct base_schema *after);
-/* Drops what ring_is_void says; before others see `after`. */
-BASE_MUST int nodei_forget_void(struct lsm_store *store, struct base_log *log,
-                                struct base_uuid host_id, const struct base_schema *schema,
-                                const struct ring_state *before, const struct ring_state *after,
-                                struct base_err *err);
+/* A step of the metadata log, or a checkpoint, as it affects one node's store. All is borrowed. */
+struct nodei_ring_change {
+    struct lsm_store *store;
+    struct base_log *log;
+    struct base_uuid host_id;
+    const struct base_schema *schema_before, *schema_after;
+    struct ring_state *ring_before, *ring_after;
+};
+/* Removes old rows from the ranges that the node gains, and sets aside the files of a node that is
+ * left out (node/core/void.c). Call it before the change is recorded: after a crash the old rows
+ * could not be told from new ones. It may wait for a major compaction. */
+BASE_MUST int nodei_discard_before_change(const struct nodei_ring_change *change,
+                                          struct base_err *err);
+/* Removes the rows that a node must fetch again because it is left out. Call it after the change is
+ * recorded and before it is published, and at every start with ring_before NULL. */
+BASE_MUST int nodei_discard_after_change(const struct nodei_ring_change *change,
+                                         struct base_err *err);
 void nodei_schema_close(struct node *node);
 /* What the store needs to know; name_text is caller's storage of 2 * BASE_NAME_LEN_MAX + 2. */
 void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out);

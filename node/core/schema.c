@@ -243,9 +243,13 @@ static int heal_left_out(struct node *node, struct base_err *err)
 {
     struct ring_state *ring;
     int rc = nodei_ring_load(node, &ring, err);
+    const struct nodei_ring_change change = {.store = node->store,
+                                             .log = node->log,
+                                             .host_id = node->identity.host_id,
+                                             .schema_after = node->schema,
+                                             .ring_after = ring};
     if (rc == BASE_OK && ring)
-        rc = nodei_forget_void(node->store, node->log, node->identity.host_id, node->schema, NULL,
-                               ring, err);
+        rc = nodei_discard_after_change(&change, err);
     ring_state_release(ring);
     return rc;
 }
@@ -531,23 +535,26 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc != BASE_OK)
         rc = base_err_set(err, rc, "members: %s", base_err_words(rc));
-    /* Rows of an earlier try to join go before the new one is on record: after a crash nobody could
-     * tell them from those that have come since. */
-    bool joins = op->ring_before && op->ring_before->member_count &&
-                 ring_member_find(op->ring_before, node->identity.host_id) < 0;
     pthread_mutex_lock(&node->ddl_mutex);
-    if (rc == BASE_OK && joins)
-        rc = nodei_forget_void(node->store, node->log, node->identity.host_id, node->schema,
-                               op->ring_before, op->ring_after, err);
     const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
+    struct base_schema *before = base_schema_acquire(node->schema);
+    const struct nodei_ring_change change = {.store = node->store,
+                                             .log = node->log,
+                                             .host_id = node->identity.host_id,
+                                             .schema_before = before,
+                                             .schema_after = op->schema_after,
+                                             .ring_before = op->ring_before,
+                                             .ring_after = op->ring_after};
+    if (rc == BASE_OK && !is_published)
+        rc = nodei_discard_before_change(&change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
         rc = install(node, op->schema_after, base_buf_view(&ring), err);
     else if (rc == BASE_OK && !is_published)
         rc = nodei_schema_carry_out(node, op->change, op->entry, base_buf_view(&ring),
                                     op->schema_after, err);
-    if (rc == BASE_OK && !joins)
-        rc = nodei_forget_void(node->store, node->log, node->identity.host_id, node->schema,
-                               op->ring_before, op->ring_after, err);
+    if (rc == BASE_OK)
+        rc = nodei_discard_after_change(&change, err);
+    base_schema_release(before);
     pthread_mutex_unlock(&node->ddl_mutex);
     base_buf_fini(&ring);
     return rc;

@@ -1,11 +1,109 @@
-/* Rows that are void: others repaired without this node while it was away, and may have forgotten
- * deletions that it never had; or it begins to join, and has some of an earlier try. What was
- * deleted meanwhile must not come back by this node. */
+/* Removes data that could bring deleted rows back (docs/decisions/0044-outdated-replicas.md).
+ *
+ * A node's rows in a range are void if it may have missed deletions whose tombstones have been
+ * purged: it regains a range that it owned earlier, it was excluded from repair or started from an
+ * old copy (ring_member.left_out), or it joins with rows of an earlier attempt.
+ *
+ * Invariants:
+ *  1. Void rows are gone before the node takes a new write for their range.
+ *  2. Rows of a range that is read at this node are never void.
+ *  3. Rows that may exist nowhere else are set aside before they are removed. */
+#include <stdlib.h>
+
 #include "base/log.h"
 #include "base/schema/schema.h"
 #include "lsm/lsm.h"
 #include "node/core/core.h"
 #include "ring/members.h"
+
+/* Sorted, disjoint token ranges. */
+struct token_set {
+    struct lsm_tokens *ranges;
+    size_t count, capacity;
+};
+
+/* How a change affects this node's rows in one keyspace. */
+struct void_ranges {
+    struct token_set regained; /* others have had the rows in the meantime */
+    struct token_set orphaned; /* regained, but all other owners are gone */
+    struct token_set left_out; /* to be fetched again because this node is left out */
+    bool keeps_some;           /* this node owns a range that is in none of the sets */
+    bool has_sole_ranges;      /* it is the only replica of such a range */
+};
+
+static void void_ranges_fini(struct void_ranges *found)
+{
+    free(found->regained.ranges);
+    free(found->orphaned.ranges);
+    free(found->left_out.ranges);
+}
+
+static int add_range(struct token_set *set, int64_t after, int64_t upto)
+{
+    if (set->count && set->ranges[set->count - 1].upto == after) {
+        set->ranges[set->count - 1].upto = upto;
+        return BASE_OK;
+    }
+    int rc = base_array_reserve((void **)&set->ranges, &set->capacity, set->count + 1,
+                                sizeof *set->ranges);
+    if (rc == BASE_OK)
+        set->ranges[set->count++] = (struct lsm_tokens){after, upto};
+    return rc;
+}
+
+/* Sorts the ranges that the member owns in `now`. `old` is the placement before the change. */
+static int classify_ranges(const struct ring_placement *old, const struct ring_placement *now,
+                           struct base_uuid host_id, struct void_ranges *out)
+{
+    const int was = ring_member_find(old->state, host_id),
+              self = ring_member_find(now->state, host_id);
+    const bool skips_epochs = now->state->epoch > old->state->epoch + 1;
+    int rc = BASE_OK;
+    for (int64_t after = INT64_MIN, upto; rc == BASE_OK && after < INT64_MAX; after = upto) {
+        const struct ring_range *before = ring_placement_find(old, after + 1),
+                                *range = ring_placement_find(now, after + 1);
+        const struct ring_move *move = range->move;
+        upto = before->upto < range->upto ? before->upto : range->upto;
+        if (!ring_set_has(&range->write, self))
+            continue;
+        const bool is_new = before->write.count && !ring_set_has(&before->write, was);
+        const bool lacks =
+            move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
+        /* A checkpoint does not show whether the range was lost and regained in between. */
+        const bool may_be_new = skips_epochs && lacks && move->since > old->state->epoch;
+        if (lacks && now->state->members[self].left_out) {
+            rc = add_range(&out->left_out, after, upto);
+        } else if (lacks && (is_new || may_be_new)) {
+            rc = add_range(&out->regained, after, upto);
+        } else if (is_new) {
+            rc = add_range(&out->orphaned, after, upto);
+        } else {
+            out->keeps_some = true;
+            out->has_sole_ranges |= range->read.count == 1;
+        }
+    }
+    return rc;
+}
+
+static int find_void_ranges(const struct nodei_ring_change *change,
+                            const struct base_keyspace *old_keyspace,
+                            const struct base_keyspace *keyspace, struct void_ranges *out,
+                            struct base_err *err)
+{
+    struct ring_placement *old = NULL, *now = NULL;
+    *out = (struct void_ranges){0};
+    int rc = ring_placement_new(change->ring_before, keyspace->name, &old_keyspace->replication,
+                                change->host_id, &old, NULL);
+    if (rc == BASE_OK)
+        rc = ring_placement_new(change->ring_after, keyspace->name, &keyspace->replication,
+                                change->host_id, &now, NULL);
+    if (rc == BASE_OK)
+        rc = classify_ranges(old, now, change->host_id, out);
+    ring_placement_release(old);
+    ring_placement_release(now);
+    /* INVALID: a keyspace with unusable options has no replicas, and therefore no rows. */
+    return rc == BASE_E_NOMEM ? base_err_no_memory(err, "find outdated ranges") : BASE_OK;
+}
 
 static bool is_empty(struct lsm_table *table)
 {
@@ -14,28 +112,108 @@ static bool is_empty(struct lsm_table *table)
     return stats.sstable_count == 0 && stats.memtable_rows == 0 && stats.memtable_bytes == 0;
 }
 
-int nodei_forget_void(struct lsm_store *store, struct base_log *log, struct base_uuid host_id,
-                      const struct base_schema *schema, const struct ring_state *before,
-                      const struct ring_state *after, struct base_err *err)
+/* Removes the keyspace's rows in `set`, or all of them if `set` is NULL. */
+static int discard(const struct nodei_ring_change *change, const struct base_keyspace *keyspace,
+                   const struct token_set *set, struct base_err *err)
 {
     int rc = BASE_OK;
-    for (size_t k = 0; k < schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[k];
-        bool any = false;
-        if (!ring_is_void(before, after, host_id, keyspace->name))
+    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
+        struct lsm_table *table = lsm_table_find(change->store, keyspace->tables[i]->id);
+        if (table && !is_empty(table))
+            rc = set ? lsm_table_discard(table, set->ranges, set->count, err)
+                     : lsm_table_truncate(table, err);
+    }
+    return rc == BASE_OK ? rc
+                         : base_err_wrap(err, rc, "remove outdated rows of keyspace %.*s",
+                                         BASE_SLICE_ARG(keyspace->name));
+}
+
+static int set_aside(const struct nodei_ring_change *change, const struct base_keyspace *keyspace,
+                     const struct token_set *set, const char *reason, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && set->count && i < keyspace->table_count; i++) {
+        struct lsm_table *table = lsm_table_find(change->store, keyspace->tables[i]->id);
+        bool linked = false;
+        if (table)
+            rc = lsm_table_set_aside(table, set->ranges, set->count, &linked, err);
+        if (rc == BASE_OK && linked)
+            base_logf(change->log, BASE_LOG_WARN,
+                      "table %.*s.%.*s: its files are set aside in store/" LSM_SET_ASIDE_DIR
+                      " of the data directory, because %s; delete them when no rows are missing",
+                      BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(keyspace->tables[i]->name),
+                      reason);
+    }
+    return rc;
+}
+
+static bool is_left_out(const struct ring_state *ring, struct base_uuid host_id)
+{
+    const int member = ring_member_find(ring, host_id);
+    return member >= 0 && ring->members[member].left_out;
+}
+
+static int prepare_keyspace(const struct nodei_ring_change *change, const struct base_keyspace *old,
+                            const struct base_keyspace *keyspace, struct base_err *err)
+{
+    struct void_ranges found;
+    const bool begins_rebuild = is_left_out(change->ring_after, change->host_id) &&
+                                !is_left_out(change->ring_before, change->host_id);
+    int rc = find_void_ranges(change, old, keyspace, &found, err);
+    if (rc == BASE_OK && begins_rebuild)
+        rc = set_aside(change, keyspace, &found.left_out,
+                       "they are too old and the rows are fetched from the other replicas", err);
+    if (rc == BASE_OK && begins_rebuild && found.has_sole_ranges && keyspace->table_count)
+        base_logf(change->log, BASE_LOG_WARN,
+                  "keyspace %.*s: this node has the only copy of some ranges, and keeps serving "
+                  "them as they are; if it was restored from a backup, later changes are lost",
+                  BASE_SLICE_ARG(keyspace->name));
+    if (rc == BASE_OK)
+        rc = set_aside(change, keyspace, &found.orphaned,
+                       "they have old rows of ranges whose last replica was removed", err);
+    if (rc == BASE_OK && found.orphaned.count)
+        rc = discard(change, keyspace, &found.orphaned, err);
+    if (rc == BASE_OK && found.regained.count)
+        rc = discard(change, keyspace, &found.regained, err);
+    void_ranges_fini(&found);
+    return rc;
+}
+
+int nodei_discard_before_change(const struct nodei_ring_change *change, struct base_err *err)
+{
+    const struct ring_state *before = change->ring_before, *after = change->ring_after;
+    int rc = BASE_OK;
+    if (!before || !before->member_count || ring_member_find(after, change->host_id) < 0)
+        return BASE_OK; /* the rows of a node that forms a cluster are all there are */
+    const bool joins = ring_member_find(before, change->host_id) < 0;
+    for (size_t i = 0; rc == BASE_OK && i < change->schema_before->keyspace_count; i++) {
+        const struct base_keyspace *old = &change->schema_before->keyspaces[i],
+                                   *keyspace =
+                                       base_schema_keyspace(change->schema_after, old->name);
+        if (joins)
+            rc = discard(change, old, NULL, err);
+        else if (keyspace && after->fence > before->epoch)
+            rc = prepare_keyspace(change, old, keyspace, err);
+    }
+    return rc;
+}
+
+int nodei_discard_after_change(const struct nodei_ring_change *change, struct base_err *err)
+{
+    struct nodei_ring_change unchanged = *change;
+    int rc = BASE_OK;
+    unchanged.ring_before = change->ring_after;
+    if (!is_left_out(change->ring_after, change->host_id))
+        return BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < change->schema_after->keyspace_count; i++) {
+        const struct base_keyspace *keyspace = &change->schema_after->keyspaces[i];
+        struct void_ranges found;
+        if (!ring_is_void(change->ring_before, change->ring_after, change->host_id, keyspace->name))
             continue;
-        for (size_t t = 0; t < keyspace->table_count && rc == BASE_OK; t++) {
-            struct lsm_table *table = lsm_table_find(store, keyspace->tables[t]->id);
-            if (!table || is_empty(table))
-                continue;
-            any = true;
-            rc = lsm_table_truncate(table, err);
-        }
-        if (any)
-            base_logf(log, BASE_LOG_WARN,
-                      "keyspace %.*s: its rows here are dropped, and come anew from the other "
-                      "replicas, which repaired without this node, or had not got it yet",
-                      BASE_SLICE_ARG(keyspace->name));
+        rc = find_void_ranges(&unchanged, keyspace, keyspace, &found, err);
+        if (rc == BASE_OK && found.left_out.count)
+            rc = discard(change, keyspace, found.keeps_some ? &found.left_out : NULL, err);
+        void_ranges_fini(&found);
     }
     return rc;
 }

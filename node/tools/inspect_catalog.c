@@ -152,6 +152,8 @@ static int put_topology(struct nodei_inspect *in, struct base_arena *arena, stru
         [RING_CHANGE_REPLACE] = "replace",   [RING_CHANGE_READY] = "has_rows",
         [RING_CHANGE_SETTLED] = "settled",   [RING_CHANGE_REMOVE] = "remove",
         [RING_CHANGE_REPAIRED] = "repaired", [RING_CHANGE_VOTER] = "votes",
+        [RING_CHANGE_RECOVER] = "recover",   [RING_CHANGE_LEAVE_OUT] = "left_out",
+        [RING_CHANGE_REBUILD] = "rebuild",
     };
     struct nodei_line *line = &in->rows.line;
     struct ring_change change;

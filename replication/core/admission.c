@@ -1,4 +1,5 @@
 /* Who is let in: client requests and calls to the store are counted and limited. */
+#include "base/row/read.h"
 #include "replication/core/core.h"
 #include "replication/core/part.h"
 #include "replication/replication.h"
@@ -61,6 +62,22 @@ static void store_op_done(struct repl_store_op *op)
     repli_event_end(repl);
 }
 
+static bool touches_user_table(const struct repl *repl, const struct repl_store_op *op)
+{
+    struct base_reader in = base_reader(op->group);
+    struct base_mutation m;
+    if (op->kind == REPL_STORE_READ)
+        return base_schema_table_by_id(repl->schema, op->cmd->table_id) != NULL;
+    if (op->kind == REPL_STORE_BLOCKS)
+        return op->blocks->step == REPL_BLOCKS_EXPORT || op->blocks->step == REPL_BLOCKS_READ;
+    if (op->kind != REPL_STORE_WRITE)
+        return true;
+    while (base_reader_left(&in) > 0 && base_mutation_decode(&in, &m))
+        if (base_schema_table_by_id(repl->schema, m.table_id))
+            return true;
+    return false;
+}
+
 enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op)
 {
     BASE_ASSERT(repl->ports.store && op->done != store_op_done);
@@ -75,6 +92,12 @@ enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op)
     op->witness = repl->witness;
     if (BASE_UNLIKELY(op->witness))
         repli_witness_asked(repl, op->witness, store_name(op), repl->config.host_id);
+    if (BASE_UNLIKELY(repl->is_too_old) && touches_user_table(repl, op)) {
+        op->rc = base_err_set(&op->err, BASE_E_UNAVAILABLE,
+                              "this replica's data is too old and has not been rebuilt yet");
+        store_op_over(repl, op);
+        return REPL_DONE;
+    }
     bool views = op->kind == REPL_STORE_WRITE && repl->schema->view_count && !op->views_known;
     enum repl_answer answer = BASE_UNLIKELY(views)
                                   ? repl->views_submit(repl, op)

@@ -23,6 +23,7 @@ struct repli_heal;
 struct repli_hints;
 struct repli_join;
 struct repli_metadata;
+struct repli_old_copy;
 struct repli_paxos;
 struct repli_reads;
 struct repli_repairs;
@@ -159,6 +160,8 @@ struct repli_decisions {
     bool (*may_read)(struct repl *repl, const struct base_read *cmd);
     /* The store has these mutations. Likewise. */
     void (*written)(struct repl *repl, struct base_slice group);
+    /* Drops every accepted proposal without applying it. Call it again until it returns true. */
+    bool (*drop_accepted)(struct repl *repl);
     /* A client's write with conditions that several replicas decide. */
     void (*start)(struct repl *repl, struct repl_write *write);
 };
@@ -217,6 +220,12 @@ struct repl {
     /* votes and entries on their way to the disk, and peers' requests that wait for the log */
     size_t meta_ops;
     bool draining, closing, started;
+    /* This node runs on an old copy of its directory (replication/repair/old_copy.c). The store
+     * refuses all access to user tables meanwhile. */
+    bool is_too_old;
+    /* An epoch since which the purge horizon has not moved. A peer that is behind it may be an old
+     * copy that has not found out yet, so its reads and writes are refused until it catches up. */
+    uint64_t horizon_epoch;
     bool is_refused; /* joining was: it may be a copy of a member that lives, and has its name */
     const struct repli_part *const *parts; /* to a NULL */
     const struct repl_initial *initial;    /* while it opens */
@@ -246,6 +255,7 @@ struct repl {
     struct repli_streaming *streaming;
     struct repli_repairs *repairs;
     struct repli_heal *heal;
+    struct repli_old_copy *old_copy;
     struct repli_paxos *paxos;
     struct repli_guest *guest;
 };
@@ -260,6 +270,8 @@ int repli_self(const struct repl *repl);
 /* Returns whether a request planned at `epoch` must be planned again, because owners have changed
  * or a table was truncated since. */
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch);
+/* Returns STALE if a peer's request at `epoch` is from before the purge horizon last moved. */
+BASE_MUST int repli_check_horizon(const struct repl *repl, uint64_t epoch, struct base_err *err);
 /* We hand over all that we have, and go. */
 bool repli_is_leaving(const struct repl *repl);
 /* A member's address, for the log; "?": it is none. Borrowed from the ring. */

@@ -28,6 +28,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_FENCES] = {"fence and Paxos status requests", 3},
     [REPL_FEATURE_CELL_TIMESTAMPS] = {"per-cell timestamps in Paxos", 3},
     [REPL_FEATURE_PROPOSAL_IDS] = {"identifiers of Paxos proposals", 3},
+    [REPL_FEATURE_REBUILD] = {"rebuilds of several old copies at once", 3},
     /* always of the next version, so that tests can upgrade to it (tests/upgrade) */
     [REPL_FEATURE_MADE_UP] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
@@ -111,6 +112,9 @@ static enum repl_feature needed_by(const struct base_change *change)
     if (change->kind == BASE_CHANGE_TOPOLOGY &&
         ring_change_kind(change->topology) == RING_CHANGE_LEAVE_OUT)
         return REPL_FEATURE_LEAVE_OUT;
+    if (change->kind == BASE_CHANGE_TOPOLOGY &&
+        ring_change_kind(change->topology) == RING_CHANGE_REBUILD)
+        return REPL_FEATURE_REBUILD;
     if (change->table_new && change->table_new->options.transactional)
         return REPL_FEATURE_TRANSACTIONS;
     const struct base_options *extensions =

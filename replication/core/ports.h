@@ -241,6 +241,7 @@ enum repl_feature {
     REPL_FEATURE_FENCES,
     REPL_FEATURE_CELL_TIMESTAMPS,
     REPL_FEATURE_PROPOSAL_IDS,
+    REPL_FEATURE_REBUILD,
     REPL_FEATURE_MADE_UP, /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -354,8 +355,10 @@ struct repl_initial {
     struct base_schema *schema;
     struct ring_state *ring;    /* same epoch */
     struct base_slice acceptor; /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
+    int64_t current_s;          /* the le64 last PUT under REPL_CURRENT_KEY, or 0 */
 };
 #define REPL_ACCEPTOR_KEY "paxos"
+#define REPL_CURRENT_KEY "current_s"
 
 enum repl_stage {
     REPL_STARTING, /* looking for the cluster */

@@ -43,6 +43,14 @@ bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
     return epoch < repl->ring->fence || base_schema_truncated_since(repl->schema, epoch);
 }
 
+int repli_check_horizon(const struct repl *repl, uint64_t epoch, struct base_err *err)
+{
+    if (BASE_LIKELY(epoch >= repl->horizon_epoch))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_STALE,
+                        "the sender is behind the last repair in the metadata log");
+}
+
 bool repli_is_leaving(const struct repl *repl)
 {
     int self = repli_self(repl);
@@ -95,6 +103,8 @@ void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_st
     repli_placements_forget(repl);
     if (ring->fence > old_ring->fence)
         repl->older_writes = repl->store_writes;
+    if (ring_repaired_s(ring) != ring_repaired_s(old_ring))
+        repl->horizon_epoch = ring->epoch;
     if (schema->view_count) {
         repl->before_views = repl->store_writes;
         repl->views_epoch = schema->epoch;

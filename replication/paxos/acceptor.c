@@ -652,6 +652,8 @@ static int read_body(struct repl *repl, struct repli_paxos_ask *ask, struct base
     ask->epoch = ask->in ? ask->in->message.epoch : repl_epoch(repl);
     if (ask->epoch < repl->ring->fence)
         return base_err_set(err, BASE_E_STALE, "it was planned before owners changed");
+    if (!ask->accept && repli_check_horizon(repl, ask->epoch, err) != BASE_OK)
+        return BASE_E_STALE;
     if (!ask->accept && ask->epoch < table->truncated_epoch)
         return base_err_set(err, BASE_E_STALE, "it was planned before the table was truncated");
     if (!repli_owns(repl, keyspace, base_token_get(pkey.data)))
@@ -690,7 +692,7 @@ static void begin(struct repl *repl, struct repli_paxos_ask *ask)
 {
     struct base_err err = {0};
     int rc = BASE_OK;
-    if (!repl->paxos->loaded)
+    if (!repl->paxos->loaded || repl->is_too_old)
         rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is just beginning");
     else if (!repli_admit(repl, ask->body.len + OP_COST))
         rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are under way here");

@@ -50,7 +50,24 @@ static bool is_older_open(const struct repl *repl)
     return !part->loaded || repli_paxos_awaits_live_members(repl);
 }
 
+static bool drop_accepted(struct repl *repl)
+{
+    struct repli_paxos *part = repl->paxos;
+    bool none = part->loaded;
+    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS && part->instance_count; b++)
+        for (struct repli_instance *i = part->buckets[b]; i; i = i->next) {
+            if (!i->accepted)
+                continue;
+            none = false;
+            i->written = true; /* keeps the end of the round from applying it */
+            repli_paxos_tell_done(repl, repl->config.host_id, i->accepted, &i->table_id,
+                                  repli_instance_pkey(i), true);
+        }
+    return none;
+}
+
 static const struct repli_decisions decisions = {
+    .drop_accepted = drop_accepted,
     .is_older_open = is_older_open,
     .read_waits = read_waits,
     .may_read = repli_paxos_may_read,

@@ -129,6 +129,8 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     const struct base_table *table = base_schema_table_by_id(repl->schema, cmd->table_id);
     if (r->in && r->in->message.epoch < repl->ring->fence)
         return base_err_set(&r->err, BASE_E_STALE, "it was planned before owners changed");
+    if (r->in && repli_check_horizon(repl, r->in->message.epoch, &r->err) != BASE_OK)
+        return BASE_E_STALE;
     if (!table)
         return base_err_set(&r->err, BASE_E_STALE, "there is no such table any more");
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);

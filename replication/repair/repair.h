@@ -6,5 +6,6 @@
 
 extern const struct repli_part repli_repairs_part;
 extern const struct repli_part repli_heal_part; /* heal.c */
+extern const struct repli_part repli_old_copy_part;
 
 #endif

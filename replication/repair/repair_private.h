@@ -79,6 +79,10 @@ struct repli_repairs {
 
 void repli_jobs_close(struct repl *repl); /* each one's done is called: CLOSED */
 
+/* Records that this data directory took part in a repair that began at `began_s` (wall clock).
+ * Returns true once that is durable; only then may the repair be reported to the metadata log. */
+bool repli_old_copy_record_repair(struct repl *repl, int64_t began_s);
+
 void repli_sweep_open(struct repl *repl);
 void repli_sweep_follow(struct repl *repl); /* new snapshots */
 void repli_sweep_close(struct repl *repl);

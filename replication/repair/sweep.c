@@ -26,9 +26,16 @@ static void arm(struct repl *repl);
 
 /* Telling. */
 
+static void tell_again(struct repl *repl, struct repli_timer *timer);
+
 static void tell(struct repl *repl)
 {
     struct repli_repairs *part = repl->repairs;
+    if (!repli_old_copy_record_repair(repl, part->began_s + LATE_S)) {
+        part->due.fired = tell_again;
+        repli_timer_arm_after(repl, &part->due, TELL_RETRY_NS);
+        return;
+    }
     repli_topology_propose(repl, &part->repaired,
                            &(struct ring_change){.kind = RING_CHANGE_REPAIRED,
                                                  .host_id = repl->config.host_id,

@@ -239,6 +239,8 @@ static void handle(struct repl *repl, struct repl_inbound *in, struct base_slice
     struct base_err err;
     struct looked looked;
     int rc = repli_write_refused(repl, false, &err);
+    if (rc == BASE_OK)
+        rc = repli_check_horizon(repl, in->message.epoch, &err);
     if (rc != BASE_OK)
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, err.text);
     else if (!look(repl, in, body, &looked))

@@ -189,6 +189,19 @@ struct mem_catalog *mem_catalog_new(void)
     return store;
 }
 
+struct mem_catalog *mem_catalog_clone(const struct mem_catalog *store)
+{
+    struct mem_catalog *copy = mem_catalog_new();
+    copy->entries = need(calloc(store->count + 1, sizeof *copy->entries));
+    for (; copy->count < store->count; copy->count++) {
+        struct entry *e = &copy->entries[copy->count];
+        *e = store->entries[copy->count];
+        e->key = copy_bytes(key_of(e));
+        e->value = copy_bytes(base_slice(e->value, e->value_len));
+    }
+    return copy;
+}
+
 void mem_catalog_free(struct mem_catalog *store)
 {
     while (store->count)

@@ -18,6 +18,8 @@ enum mem_catalog_fault {
 };
 
 struct mem_catalog *mem_catalog_new(void); /* aborts when out of memory */
+/* Returns a copy of the contents, with no fault set. */
+struct mem_catalog *mem_catalog_clone(const struct mem_catalog *store);
 void mem_catalog_free(struct mem_catalog *store);
 /* A handle; close it with cat_close. Any number may be open. */
 struct cat_catalog *mem_catalog_open(struct mem_catalog *store);

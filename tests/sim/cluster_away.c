@@ -27,13 +27,39 @@ void ca_leave(struct cluster_world *w, struct cf_faults *faults)
     }
 }
 
-void ca_leave_out(struct cluster_world *w, struct cf_faults *faults)
+struct cluster_node *ca_cut_off(struct cluster_world *w, struct cf_faults *faults)
 {
     struct cluster_node *gone = &w->nodes[rng_below(&w->rng, w->options.nodes)];
-    struct cmb_proposal order = {.change.outcome.rc = BASE_E_UNKNOWN};
     gone->apart = true;
     if (rng_chance(&w->rng, 50))
         cf_kill(faults, gone->index, FOR_GOOD_NS);
+    return gone;
+}
+
+struct ca_backup ca_take_backup(struct cluster_world *w)
+{
+    struct cluster_node *node = &w->nodes[rng_below(&w->rng, w->options.nodes)];
+    return (struct ca_backup){node, sim_fs_clone(node->fs, rng_u64(&w->rng)),
+                              mem_catalog_clone(node->disk_catalog)};
+}
+
+void ca_restore(struct cl_load *load, struct ca_backup *backup)
+{
+    struct cluster_node *node = backup->node;
+    struct base_err err;
+    cl_kill(load, node, false);
+    sim_fs_free(node->fs);
+    mem_catalog_free(node->disk_catalog);
+    node->fs = backup->fs;
+    node->disk_catalog = backup->catalog;
+    if (!cluster_node_start(node, &err))
+        cluster_fail(load->w, "%s does not start from its backup: %s", node->address, err.text);
+}
+
+void ca_leave_out(struct cluster_world *w, struct cf_faults *faults)
+{
+    struct cluster_node *gone = ca_cut_off(w, faults);
+    struct cmb_proposal order = {.change.outcome.rc = BASE_E_UNKNOWN};
     /* EXISTS: it was said before, and the answer was lost. (With nothing that another one has, too,
      * it is a member again at once.) */
     for (unsigned k = 0; order.pending || (order.change.outcome.rc != BASE_OK &&

@@ -17,4 +17,17 @@ void ca_return(struct cluster_world *w);
 /* Every member has compared its ranges since: within the time that the interval allows. */
 void ca_await_repairs(struct cluster_world *w, struct cl_load *load);
 
+/* A backup of one node's disk. */
+struct ca_backup {
+    struct cluster_node *node;
+    struct sim_fs *fs;
+    struct mem_catalog *catalog;
+};
+/* Copies the disk of a random node as it is at this moment. */
+struct ca_backup ca_take_backup(struct cluster_world *w);
+/* Kills the node, which must be running, and starts it from the backup. Takes over the backup. */
+void ca_restore(struct cl_load *load, struct ca_backup *backup);
+/* Cuts a random node off until ca_return, and perhaps kills it. */
+struct cluster_node *ca_cut_off(struct cluster_world *w, struct cf_faults *faults);
+
 #endif

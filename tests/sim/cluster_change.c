@@ -622,7 +622,8 @@ void cl_start_change(struct cl_client *c)
             .kind = BASE_CHANGE_KEYSPACE_CREATE, .keyspace = ks->name, .keyspace_new = ks};
     } else if (load->options.alters && rng_chance(rng_of(c), 40)) {
         struct cl_options other = load->options;
-        other.rf[index] = 1 + (unsigned)rng_below(rng_of(c), other.rf[index]);
+        other.rf[index] =
+            other.alter_rf ? other.alter_rf : 1 + (unsigned)rng_below(rng_of(c), other.rf[index]);
         ks = make_keyspace(&c->arena, &other, index, load->w->options.dcs);
         c->body = (struct base_change){
             .kind = BASE_CHANGE_KEYSPACE_ALTER, .keyspace = ks->name, .keyspace_new = ks};

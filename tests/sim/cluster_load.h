@@ -46,6 +46,7 @@ struct cl_options {
     unsigned rf[CL_KEYSPACES_MAX]; /* in one data centre */
     bool alters;                   /* keyspaces get other factors, up to that one */
     bool truncates;                /* most changes of a table are TRUNCATE */
+    unsigned alter_rf;             /* the factor that ALTER KEYSPACE sets; 0: a random one */
     bool leaves_out;               /* a member, and what it alone has */
     bool per_dc[CL_KEYSPACES_MAX]; /* NetworkTopologyStrategy */
     /* shares of a hundred; the rest are plain writes of one partition */

@@ -144,16 +144,35 @@ int cluster_store_open(struct cluster_node *node, const struct base_schema *sche
     return rc;
 }
 
-int cluster_follow_ring(struct cluster_node *node, const struct base_schema *schema,
-                        const struct ring_state *before, struct ring_state *after,
-                        struct base_err *err)
+static int discard_before_change(struct cluster_node *node, const struct base_schema *before,
+                                 struct repl_meta_op *op)
 {
+    const struct nodei_ring_change change = {.store = node->store,
+                                             .log = cluster_node_log(node),
+                                             .host_id = node->host_id,
+                                             .schema_before = before,
+                                             .schema_after = op->schema_after,
+                                             .ring_before = op->ring_before,
+                                             .ring_after = op->ring_after};
+    if (!node->fs)
+        return BASE_OK;
+    return nodei_discard_before_change(&change, &op->err);
+}
+
+int cluster_follow_ring(struct cluster_node *node, const struct base_schema *schema,
+                        struct ring_state *before, struct ring_state *after, struct base_err *err)
+{
+    const struct nodei_ring_change change = {.store = node->store,
+                                             .log = cluster_node_log(node),
+                                             .host_id = node->host_id,
+                                             .schema_after = schema,
+                                             .ring_before = before,
+                                             .ring_after = after};
     int rc = BASE_OK;
     if (!node->fs)
         return BASE_OK;
     if (node->world->options.canary != CLUSTER_CANARY_VOID)
-        rc = nodei_forget_void(node->store, cluster_node_log(node), node->host_id, schema, before,
-                               after, err);
+        rc = nodei_discard_after_change(&change, err);
     if (rc != BASE_OK)
         return rc;
     nodei_own_tokens(node->store, &node->host_id, schema, after, NULL);
@@ -498,6 +517,8 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
     base_buf_init(&ring, 64u << 20);
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc == BASE_OK)
+        rc = discard_before_change(node, before, op);
+    if (rc == BASE_OK)
         rc = before_append(node, op, &op->err);
     if (rc == BASE_OK && !is_recorded(node, op))
         rc = cat_log_append(node->catalog, op->epoch, op->entry, op->schema_after,
@@ -548,6 +569,7 @@ static int meta_install(struct cluster_node *node, struct repl_meta_op *op)
     if (before->epoch >= op->epoch)
         cluster_fail(node->world, "%s: installs the state at %llu over %llu", node->address,
                      (unsigned long long)op->epoch, (unsigned long long)before->epoch);
+    rc = discard_before_change(node, before, op);
     for (size_t i = 0; node->fs && rc == BASE_OK && i < after->table_count; i++)
         if (!base_schema_table_by_id(before, after->tables_by_id[i]->id))
             rc = user_table_open(node, after->tables_by_id[i], &op->err);

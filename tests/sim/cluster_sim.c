@@ -38,10 +38,12 @@ enum scene {
     SCENE_AWAY,
     SCENE_REGISTERS,
     SCENE_LEFT_OUT,
+    SCENE_REGAIN,
+    SCENE_OLD_COPY,
     SCENES
 };
-static const char *const scene_names[SCENES] = {"drawn", "none",      "recover",
-                                                "away",  "registers", "left_out"};
+static const char *const scene_names[SCENES] = {"drawn",     "none",     "recover", "away",
+                                                "registers", "left_out", "regain",  "old_copy"};
 
 struct settings {
     uint64_t seed, runs, steps, needle;
@@ -361,6 +363,18 @@ static void draw_left_out(struct run *r, struct rng *rng)
     r->load.leaves_out = true;
 }
 
+/* Scenes in which a node has rows whose tombstones the others have purged. */
+static void draw_outdated(struct run *r, struct rng *rng)
+{
+    draw_left_out(r, rng);
+    r->world.nodes = 3 + (unsigned)rng_below(rng, 2);
+    r->world.config.repair_interval_ns = (200 + rng_below(rng, 300)) * CLUSTER_S;
+    r->away_ns = (r->scene == SCENE_OLD_COPY ? 5400 : 600) * CLUSTER_S;
+    r->load.alters = r->scene == SCENE_REGAIN;
+    r->load.changes = r->load.alters ? 10 : r->load.changes;
+    r->load.alter_rf = 3;
+}
+
 /* Several replicas decide, and in most runs members move meanwhile. */
 static void draw_registers(struct run *r, struct rng *rng)
 {
@@ -398,12 +412,15 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_away(r, &rng);
     else if (r->scene == SCENE_LEFT_OUT)
         draw_left_out(r, &rng);
+    else if (r->scene == SCENE_REGAIN || r->scene == SCENE_OLD_COPY)
+        draw_outdated(r, &rng);
     else
         draw_registers(r, &rng);
     unsigned there = (r->world.nodes - r->world.late) / r->world.dcs;
     for (size_t i = 0; i < BASE_COUNT(r->load.rf); i++) {
         r->load.per_dc[i] |= r->world.dcs > 1;
-        r->load.rf[i] = r->scene == SCENE_REGISTERS || rng_chance(&rng, 70)
+        r->load.rf[i] = r->scene == SCENE_REGISTERS || r->scene == SCENE_REGAIN ||
+                                r->scene == SCENE_OLD_COPY || rng_chance(&rng, 70)
                             ? 3
                             : 1 + (unsigned)rng_below(&rng, 5);
         if (r->load.rf[i] > there)
@@ -537,7 +554,7 @@ static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
      * of it may be no owner any more before one comes. */
     if (!r->world.config.hinted_handoff_enabled && (r->world.late || r->load.alters))
         r->load.logged = 0;
-    if (seed % 64 == 19 && r->scene != SCENE_AWAY && r->scene != SCENE_LEFT_OUT)
+    if (seed % 64 == 19 && !r->away_ns)
         draw_long_key(r);
     draw_workloads(r, s, seed);
     draw_clocks(r, s, seed);
@@ -698,6 +715,42 @@ static void go_away(struct cluster_world *w, const struct run *r, const struct s
     ca_await_repairs(w, load);
 }
 
+/* The factor goes from 3 to 1 and back while a node is away, and tombstones are purged between. */
+static void regain_ranges(struct cluster_world *w, const struct run *r, const struct settings *s,
+                          struct cl_load *load, struct cf_faults *faults)
+{
+    safety_phase(w, r, s);
+    ca_cut_off(w, faults);
+    load->options.alter_rf = 1;
+    safety_phase(w, r, s);
+    safety_phase(w, r, s);
+    ca_pass(w, load, r->away_ns);
+    load->options.alter_rf = 3;
+    cl_begin(load);
+    safety_phase(w, r, s);
+    ca_return(w);
+    cf_heal(faults);
+    safety_phase(w, r, s);
+    cl_stop(load);
+    ca_await_repairs(w, load);
+}
+
+/* A node starts from a backup that is older than the purge horizon. */
+static void restore_old_copy(struct cluster_world *w, const struct run *r, const struct settings *s,
+                             struct cl_load *load, struct cf_faults *faults)
+{
+    safety_phase(w, r, s);
+    struct ca_backup backup = ca_take_backup(w);
+    safety_phase(w, r, s);
+    cf_heal(faults);
+    ca_pass(w, load, r->away_ns);
+    ca_restore(load, &backup);
+    cl_begin(load);
+    safety_phase(w, r, s);
+    cl_stop(load);
+    ca_await_repairs(w, load);
+}
+
 /* What a member's program speaks stands in the log. */
 static bool versions_are_known(struct cluster_world *w, void *unused)
 {
@@ -753,6 +806,10 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         recover(w, &r, s, &load, &faults);
     else if (r.scene == SCENE_AWAY || r.scene == SCENE_LEFT_OUT)
         go_away(w, &r, s, &load, &faults);
+    else if (r.scene == SCENE_REGAIN)
+        regain_ranges(w, &r, s, &load, &faults);
+    else if (r.scene == SCENE_OLD_COPY)
+        restore_old_copy(w, &r, s, &load, &faults);
     else
         safety_phase(w, &r, s);
     cl_stop(&load);

@@ -25,10 +25,11 @@
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",        "early_ack", "no_promise",    "no_repair",     "hints_dropped",  "tombstone",
-    "batchlog",    "index",     "silence",       "one_partition", "repaired_early", "not_accepted",
-    "purge",       "void",      "reserved_time", "local_serial",  "counted_twice",  "view_update",
-    "half_commit", "truncate",  "no_refetch",    "old_epoch",     "pending",        "read_early",
+    "none",           "early_ack",     "no_promise",  "no_repair",   "hints_dropped",
+    "tombstone",      "batchlog",      "index",       "silence",     "one_partition",
+    "repaired_early", "not_accepted",  "purge",       "void",        "reserved_time",
+    "local_serial",   "counted_twice", "view_update", "half_commit", "truncate",
+    "no_refetch",     "old_copy",      "old_epoch",   "pending",     "read_early",
 };
 
 void *cluster_must(void *p)
@@ -427,6 +428,11 @@ static int open_process(struct cluster_node *node, struct base_err *err)
             rc = read_ring(node, initial.schema->epoch, &initial.ring, err);
         if (rc == BASE_OK)
             rc = read_acceptor(node, &acceptor, err);
+        if (rc == BASE_OK &&
+            cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial.current_s, NULL) != BASE_OK)
+            initial.current_s = 0;
+        if (node->world->options.canary == CLUSTER_CANARY_OLD_COPY)
+            initial.current_s = INT64_MAX;
         if (rc == BASE_OK)
             rc = cluster_store_open(node, initial.schema, err);
         if (rc == BASE_OK)

@@ -94,6 +94,7 @@ enum cluster_canary {
     CLUSTER_CANARY_HALF_COMMIT,    /* a transaction writes only one of its two tables */
     CLUSTER_CANARY_TRUNCATE,       /* the store accepts writes from before a TRUNCATE */
     CLUSTER_CANARY_NO_REFETCH,     /* a fence is cleared without the refetched rows */
+    CLUSTER_CANARY_OLD_COPY,       /* an old copy of a node is taken for current */
     /* of ranges on their way: these three last */
     CLUSTER_CANARY_OLD_EPOCH,  /* what was planned for the owners before is let in */
     CLUSTER_CANARY_PENDING,    /* who is still copying acknowledges writes and does not do them */
@@ -291,7 +292,7 @@ BASE_MUST int cluster_store_open(struct cluster_node *node, const struct base_sc
 struct base_log *cluster_node_log(struct cluster_node *node); /* NULL: nobody reads it */
 /* The store hears what belongs to it, and forgets what is void. before: NULL at a start. */
 BASE_MUST int cluster_follow_ring(struct cluster_node *node, const struct base_schema *schema,
-                                  const struct ring_state *before, struct ring_state *after,
+                                  struct ring_state *before, struct ring_state *after,
                                   struct base_err *err);
 void cluster_store_close(struct cluster_node *node, bool crash);
 /* The process is dying: every pending port operation ends: after a crash with STOPPED (what it does

@@ -262,8 +262,10 @@ static const struct repl_store_ops store_ops = {port_submit};
 static enum repl_answer port_meta(struct repl_meta *meta, struct repl_meta_op *op)
 {
     (void)meta;
-    (void)op;
-    ck_abort_msg("nothing is agreed upon here");
+    ck_assert_msg(op->kind == REPL_META_PUT && strcmp(op->key, REPL_CURRENT_KEY) == 0,
+                  "nothing is agreed upon here");
+    op->rc = BASE_OK;
+    return REPL_DONE;
 }
 static const struct repl_meta_ops meta_ops = {port_meta};
 

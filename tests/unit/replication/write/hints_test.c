@@ -384,6 +384,7 @@ static void long_writes(struct cluster_options *o)
 START_TEST(connection_breaks)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = long_writes}, 3);
+    w.options.delay_min_ns = 100000; /* the write must not have arrived at the time of the kill */
     struct wt_write t;
     wt_write_init(&t, BASE_CL_QUORUM);
     wt_add(&t, 0, 1, 1, "x", 0);

@@ -1,0 +1,242 @@
+/* Detects a start from an old copy of the data directory, and has the node rebuilt from the other
+ * replicas (docs/decisions/0044-outdated-replicas.md).
+ *
+ * The purge horizon is the least repaired_s of all members, and only a member itself advances its
+ * own. The directory records the last time at which it was known to be current. A node that was
+ * only stopped, however long, finds its repaired_s below that time. If it is above, another
+ * incarnation of this node has completed a repair that this directory knows nothing of, and
+ * tombstones that it lacks may have been purged.
+ *
+ * Invariants:
+ *  1. A repair is reported to the metadata log only after current_s covers it durably.
+ *  2. current_s advances only on evidence that this node is up to date, or once its old rows are
+ *     void. So the condition is found again after a crash, and needs no record of its own.
+ *  3. While repl->is_too_old is set, the node reads and writes no user table and does not vote. */
+#include "base/health/degraded.h"
+#include "base/log.h"
+#include "replication/gossip/gossip.h"
+#include "replication/repair/repair.h"
+#include "replication/repair/repair_private.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+/* Well below the hour by which repaired_s lags the repair. A copy that is younger than the
+ * difference is never taken for too old, so a cluster's backups need not be simultaneous. */
+#define HEARTBEAT_NS UINT64_C(600000000000)
+#define HEARTBEAT_RETRY_NS UINT64_C(2000000000)
+#define RETRY_NS UINT64_C(200000000)
+
+struct repli_old_copy {
+    int64_t current_s, durable_s; /* wall clock; the value in memory and the value on disk */
+    struct repl_meta_op put;
+    uint8_t put_value[8];
+    bool is_putting;
+    struct repli_timer step, heartbeat;
+    struct repli_topology rebuild;
+    bool is_void;            /* the log has taken this node out of its ranges since the detection */
+    struct base_err refusal; /* why the last proposal failed */
+};
+
+/* Recording current_s. */
+
+static void finish_put(struct repl *repl)
+{
+    struct repli_old_copy *part = repl->old_copy;
+    part->is_putting = false;
+    repl->meta_ops--;
+    if (part->put.rc == BASE_OK)
+        part->durable_s = (int64_t)base_get_le64(part->put_value);
+    if (part->durable_s != part->current_s)
+        repli_timer_arm_after(repl, &part->step, RETRY_NS);
+}
+
+static void on_put_done(struct repl_meta_op *op)
+{
+    struct repl *repl = op->ctx;
+    repli_event_begin(repl);
+    finish_put(repl);
+    repli_event_end(repl);
+}
+
+static void save(struct repl *repl)
+{
+    struct repli_old_copy *part = repl->old_copy;
+    if (part->is_putting || part->durable_s == part->current_s || repl->draining || repl->closing)
+        return;
+    base_put_le64(part->put_value, (uint64_t)part->current_s);
+    part->put = (struct repl_meta_op){.kind = REPL_META_PUT,
+                                      .done = on_put_done,
+                                      .key = REPL_CURRENT_KEY,
+                                      .value = base_slice(part->put_value, sizeof part->put_value),
+                                      .ctx = repl};
+    part->is_putting = true;
+    repl->meta_ops++;
+    if (repl->ports.meta->ops->submit(repl->ports.meta, &part->put) == REPL_DONE)
+        finish_put(repl);
+}
+
+static void advance(struct repl *repl, int64_t current_s)
+{
+    if (repl->old_copy->current_s < current_s)
+        repl->old_copy->current_s = current_s;
+    save(repl);
+}
+
+bool repli_old_copy_record_repair(struct repl *repl, int64_t began_s)
+{
+    if (repl->is_too_old)
+        return false;
+    advance(repl, began_s);
+    return repl->old_copy->durable_s >= began_s;
+}
+
+/* Returns whether there are other members, and all of them are up and at this node's epoch. */
+static bool is_in_step(const struct repl *repl)
+{
+    for (size_t i = 0; i < repl->ring->member_count; i++) {
+        const struct base_uuid host_id = repl->ring->members[i].host_id;
+        struct repl_peer_info peer = {0};
+        repli_gossip_get(repl, host_id, &peer);
+        if (!repli_is_self(repl, host_id) && (!peer.alive || peer.epoch != repl_epoch(repl)))
+            return false;
+    }
+    return repl->ring->member_count > 1;
+}
+
+static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
+{
+    const bool is_current = !repl->is_too_old && is_in_step(repl);
+    if (is_current)
+        advance(repl, repli_now_s(repl));
+    if (repl->ring->member_count > 1) /* a node on its own stays idle */
+        repli_timer_arm_after(repl, timer, is_current ? HEARTBEAT_NS : HEARTBEAT_RETRY_NS);
+}
+
+/* Rebuilding. */
+
+/* The repaired_s of a joining member is set to the horizon, without a repair of its own. */
+static void accept_ring(struct repl *repl, const struct ring_member *self)
+{
+    const int64_t horizon_s = ring_repaired_s(repl->ring);
+    advance(repl,
+            horizon_s != INT64_MAX && horizon_s > self->repaired_s ? horizon_s : self->repaired_s);
+}
+
+static void on_rebuild_decided(struct repl *repl, struct repli_topology *topology,
+                               const struct repl_outcome *outcome)
+{
+    struct repli_old_copy *part = repl->old_copy;
+    (void)topology;
+    /* A node that shares no range is a normal member again at once. */
+    part->is_void |= outcome->rc == BASE_OK;
+    part->refusal = outcome->err;
+    if (!repl->closing)
+        repli_timer_arm_after(repl, &part->step, outcome->rc == BASE_OK ? 0 : RETRY_NS);
+}
+
+static void on_step(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_old_copy *part = repl->old_copy;
+    const int self = repli_self(repl);
+    save(repl);
+    if (!repl->is_too_old || self < 0 || part->rebuild.pending || repl->draining)
+        return;
+    if (!repl->decisions->drop_accepted(repl)) {
+        repli_timer_arm_after(repl, timer, RETRY_NS);
+    } else if (part->is_void) {
+        repl->is_too_old = false;
+        accept_ring(repl, &repl->ring->members[self]);
+    } else {
+        const struct ring_change change = {.kind = repl_has(repl, REPL_FEATURE_REBUILD)
+                                                       ? RING_CHANGE_REBUILD
+                                                       : RING_CHANGE_LEAVE_OUT,
+                                           .host_id = repl->config.host_id};
+        repli_topology_propose(repl, &part->rebuild, &change);
+    }
+}
+
+static void check_ring(struct repl *repl)
+{
+    struct repli_old_copy *part = repl->old_copy;
+    const int index = repli_self(repl);
+    if (index < 0)
+        return;
+    const struct ring_member *self = &repl->ring->members[index];
+    if (repl->ring->member_count > 1 && !repli_timer_is_armed(&part->heartbeat))
+        repli_timer_arm_after(repl, &part->heartbeat, HEARTBEAT_RETRY_NS);
+    if (repl->is_too_old) {
+        part->is_void = self->left_out;
+    } else if (self->state == RING_MEMBER_JOINING) {
+        accept_ring(repl, self);
+    } else if (self->state == RING_MEMBER_NORMAL && self->repaired_s > part->current_s) {
+        repl->is_too_old = true;
+        part->is_void = false;
+        base_err_clear(&part->refusal);
+        base_logf(
+            repl->ports.log, BASE_LOG_WARN,
+            "this node started from a copy of its data directory that is too old: the cluster "
+            "has repaired since and may have purged tombstones that the copy lacks. The node "
+            "sets its replicated data aside and rebuilds it from the other replicas; ranges "
+            "that have no other replica are kept as they are");
+    }
+    if (repl->is_too_old)
+        repli_timer_arm_after(repl, &part->step, 0);
+}
+
+/* The part. */
+
+static int open_part(struct repl *repl, struct base_err *err)
+{
+    if (repli_is_guest(repl))
+        return BASE_OK;
+    struct repli_old_copy *part = repl->old_copy = calloc(1, sizeof *part);
+    if (!part)
+        return base_err_no_memory(err, "repair");
+    const int self = repli_self(repl);
+    part->step.fired = on_step;
+    part->heartbeat.fired = on_heartbeat;
+    part->rebuild.done = on_rebuild_decided;
+    part->current_s = part->durable_s = repl->initial->current_s;
+    if (self < 0) /* it has no rows that could be too old */
+        part->current_s = repli_now_s(repl);
+    else if (part->current_s == 0) /* an older version has written the directory */
+        part->current_s = repl->ring->members[self].repaired_s + 1;
+    return BASE_OK;
+}
+
+static void start_part(struct repl *repl)
+{
+    if (!repl->old_copy)
+        return;
+    save(repl);
+    check_ring(repl);
+}
+
+static void report_degraded(const struct repl *repl, struct base_degraded *report)
+{
+    const struct base_err *refusal = &repl->old_copy->refusal;
+    if (repl->is_too_old)
+        base_degraded_add(report, BASE_DEGRADED_DATA_TOO_OLD,
+                          "this node started from a copy that is older than the purge horizon%s%s",
+                          refusal->text[0] ? ", and cannot begin to rebuild: " : "", refusal->text);
+}
+
+static void close_part(struct repl *repl)
+{
+    struct repli_old_copy *part = repl->old_copy;
+    if (!part)
+        return;
+    repli_topology_close(repl, &part->rebuild);
+    repli_timer_disarm(repl, &part->step);
+    repli_timer_disarm(repl, &part->heartbeat);
+    free(part);
+    repl->old_copy = NULL;
+}
+
+const struct repli_part repli_old_copy_part = {
+    .open = open_part,
+    .start = start_part,
+    .on_epoch = check_ring,
+    .report_degraded = report_degraded,
+    .close = close_part,
+};
