@@ -212,7 +212,9 @@ static int record_path(const char *host, uint16_t port, bool make, char path[PAT
     if (make && mkdir(path, 0700) != 0 && errno != EEXIST)
         return base_err_errno(err, "make", path);
     size_t used = strlen(path);
-    snprintf(path + used, PATH_LEN_MAX - used, "/%s:%u", host, port);
+    /* A node that is told to listen on localhost listens on 127.0.0.1. */
+    snprintf(path + used, PATH_LEN_MAX - used, "/%s:%u",
+             strcmp(host, "localhost") == 0 ? "127.0.0.1" : host, port);
     return BASE_OK;
 }
 

@@ -1,6 +1,6 @@
-/* A guest's contacts: "http://HOST:PORT[,HOST:PORT…]", and to which of them a table's definition
+/* A guest's contacts: "http://HOST:PORT[,HOST:PORT…][?dc=NAME]", and to which of them a table's definition
  * may connect by itself. Parsed, they are "HOST:PORT,…", behind one "https://" if that is how the
- * nodes speak.
+ * nodes speak, and followed by the option if it was given.
  *
  * A database file may come from a stranger: opening it must not make this process talk to hosts of
  * the stranger's choice. So a definition reaches loopback, what this session connected to by
@@ -10,8 +10,10 @@
 
 #include "net/net.h"
 #include "node/client.h"
+#include "node/cluster/cluster.h"
 #include "node/foreign/foreign.h"
 #include "node/os/os.h"
+#include "ring/members.h"
 
 #define PORT_DEFAULT 7000
 #define HTTPS "https://"
@@ -38,6 +40,24 @@ static bool cut_prefix(struct base_slice *text, const char *prefix)
     return true;
 }
 
+/* Removes "?…" from the end of `text` and returns it. */
+static struct base_slice cut_options(struct base_slice *text)
+{
+    const uint8_t *mark = text->len ? memchr(text->data, '?', text->len) : NULL;
+    if (!mark)
+        return (struct base_slice){0};
+    const struct base_slice options = base_slice(mark, text->len - (size_t)(mark - text->data));
+    text->len -= options.len;
+    return options;
+}
+
+static bool is_dc_option(struct base_slice options)
+{
+    return cut_prefix(&options, NODEI_CONTACTS_DC) && options.len > 0 &&
+           options.len <= RING_NAME_LEN_MAX && !memchr(options.data, '&', options.len) &&
+           !memchr(options.data, 0, options.len);
+}
+
 int node_contacts_parse(struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     struct base_slice rest = text, part;
@@ -50,6 +70,12 @@ int node_contacts_parse(struct base_slice text, struct base_buf *out, struct bas
             rc = base_err_no_memory(err, "contacts");
         return rc;
     }
+    const struct base_slice options = cut_options(&rest);
+    if (options.len && !is_dc_option(options))
+        return base_err_set(err, BASE_E_INVALID,
+                            "\"%.*s\": an option is unknown or has no valid value; write "
+                            "http://HOST[:PORT],…[?dc=NAME]",
+                            BASE_SLICE_ARG(text));
     while (rc == BASE_OK && next_part(&rest, &part)) {
         char one[128], host[64];
         uint16_t port = PORT_DEFAULT;
@@ -80,18 +106,20 @@ int node_contacts_parse(struct base_slice text, struct base_buf *out, struct bas
     if (rc == BASE_OK && count == 0)
         return base_err_set(err, BASE_E_INVALID,
                             "no contact is named: write http://HOST:PORT[,HOST:PORT…]");
-    return rc;
+    return rc == BASE_OK ? base_buf_put_slice(out, options) : rc;
 }
 
 /* The hosts alone, without a scheme, a user and options. */
 static struct base_slice hosts_of(const char *contacts)
 {
     struct base_slice rest = base_slice_str(contacts);
-    if (!cut_prefix(&rest, HTTPS) && !cut_prefix(&rest, NODEI_FOREIGN_SCHEME))
+    (void)cut_options(&rest);
+    if (!cut_prefix(&rest, NODEI_FOREIGN_SCHEME)) {
+        (void)cut_prefix(&rest, HTTPS);
         return rest;
-    const uint8_t *user = memchr(rest.data, '@', rest.len), *end = memchr(rest.data, '?', rest.len);
-    const uint8_t *from = user ? user + 1 : rest.data;
-    return base_slice(from, (size_t)((end ? end : rest.data + rest.len) - from));
+    }
+    const uint8_t *user = memchr(rest.data, '@', rest.len);
+    return user ? base_slice(user + 1, rest.len - (size_t)(user + 1 - rest.data)) : rest;
 }
 
 static bool names_host(const char *contacts, const char *host)

@@ -45,13 +45,31 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
     return rc;
 }
 
-void repl_check_available(struct repl *repl, struct repl_availability *check)
+static bool await_liveness(struct repl *repl, uint64_t *since_ns)
+{
+    if (*since_ns == 0)
+        *since_ns = repli_now(repl);
+    return repli_guest_await_liveness(repl, *since_ns);
+}
+
+bool repl_await_liveness(struct repl *repl, uint64_t *since_ns)
 {
     repli_event_begin(repl);
-    check->all_ranges = check->liveness_pending = false;
+    const bool pending = await_liveness(repl, since_ns);
+    repli_event_end(repl);
+    return pending;
+}
+
+void repl_check_available(struct repl *repl, struct repl_availability *check)
+{
+    bool is_outdated = false;
+    repli_event_begin(repl);
+    check->all_ranges = false;
     int rc = repli_write_refused(repl, true, &check->outcome.err);
     if (rc == BASE_OK && repli_is_guest(repl))
-        rc = repli_guest_refresh_liveness(repl, &check->liveness_pending, &check->outcome.err);
+        rc = repli_guest_check_contacts(repl, &is_outdated, &check->outcome.err);
     check->outcome.rc = rc == BASE_OK ? check_replicas(repl, check) : rc;
+    check->liveness_pending = (is_outdated || check->outcome.rc == BASE_E_UNAVAILABLE) &&
+                              await_liveness(repl, &check->since_ns);
     repli_event_end(repl);
 }

@@ -106,6 +106,11 @@ uint64_t repl_epoch(const struct repl *repl);
 /* Fills `report` with this node's degraded states (base/health/degraded.h), also those that
  * the report_degraded port adds. A coordinator-only node has none. */
 void repl_get_degraded(struct repl *repl, struct base_degraded *report);
+/* Returns this node's data centre. It is empty until a coordinator-only node has learnt it. */
+struct base_slice repl_dc(const struct repl *repl);
+/* Returns false after a start until every reachable member has marked this node UP, but for half a
+ * second at most. Until then, stopping another node could make a quorum seem unavailable. */
+bool repl_is_seen_by_peers(struct repl *repl);
 bool repl_is_alive(const struct repl *repl, struct base_uuid host_id);
 /* Of the keyspace of this name as the current snapshot has it. Borrowed until the next event; NULL:
  * there is none, out of memory, or options that do not fit. */
@@ -151,6 +156,7 @@ struct repl_availability {
     int64_t token;
     int consistency; /* a write's level, or SERIAL for a transaction */
     bool check_all_ranges;
+    uint64_t since_ns; /* 0 at first; keep it when the check is repeated for liveness_pending */
     /* Results: */
     struct repl_outcome outcome; /* the error with which the write would be rejected, or BASE_OK */
     bool all_ranges;             /* check_all_ranges was set, and every token range passes too */
@@ -161,6 +167,10 @@ struct repl_availability {
 /* Checks whether enough replicas are alive for a write to one token. Does not block, and sends
  * nothing to replicas. An unknown keyspace passes the check. */
 void repl_check_available(struct repl *repl, struct repl_availability *check);
+/* To be polled after a request has found too few replicas. Returns true while this coordinator-only
+ * node is fetching the members' liveness again, and false once that has succeeded or failed. A
+ * member returns false at once. *since_ns is 0 in the first call and is kept between calls. */
+bool repl_await_liveness(struct repl *repl, uint64_t *since_ns);
 
 void repl_read_start(struct repl *repl, struct repl_read *read);
 void repl_transaction_start(struct repl *repl, struct repl_transaction *transaction);

@@ -264,8 +264,12 @@ static int put_free_name(const struct vtabi_declared *columns, int count, const 
     return rc;
 }
 
-static const char *const hidden_names[VTABI_HIDDEN_KINDS] = {"allow_filtering", "consistency",
-                                                             "ttl", "writetime"};
+const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
+    [VTABI_ALLOW_FILTERING] = {"ringlet_allow_filtering", "allow_filtering"},
+    [VTABI_CONSISTENCY] = {"ringlet_consistency", "consistency"},
+    [VTABI_TTL] = {"ringlet_ttl", "ttl"},
+    [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"},
+};
 
 static bool is_taken(const struct vtabi_declared *columns, int count, const char *name)
 {
@@ -281,16 +285,15 @@ static int put_hidden(struct vtabi_table *table, const struct vtabi_declared *co
 {
     int rc = BASE_OK;
     for (int i = 0; rc == BASE_OK && i < VTABI_HIDDEN_KINDS; i++) {
-        char long_name[32];
-        snprintf(long_name, sizeof long_name, "ringlet_%s", hidden_names[i]);
+        const char *long_name = vtabi_hidden_names[i][0], *short_name = vtabi_hidden_names[i][1];
         rc = put_free_name(columns, count, long_name, sql);
         if (rc == BASE_OK)
             rc = base_buf_printf(sql, " HIDDEN, ");
         table->hidden[i][0] = (*next)++;
         table->hidden[i][1] = -1;
-        if (table->long_names || is_taken(columns, count, hidden_names[i]) || rc != BASE_OK)
+        if (table->long_names || is_taken(columns, count, short_name) || rc != BASE_OK)
             continue;
-        rc = base_buf_printf(sql, "%s HIDDEN, ", hidden_names[i]);
+        rc = base_buf_printf(sql, "%s HIDDEN, ", short_name);
         table->hidden[i][1] = (*next)++;
     }
     return rc;
@@ -302,10 +305,9 @@ static int name_allow_filtering(struct vtabi_table *table, const struct vtabi_de
 {
     struct base_buf name;
     base_buf_init(&name, VTABI_BUF_MAX);
+    const bool has_short_name = table->hidden[VTABI_ALLOW_FILTERING][1] >= 0;
     int rc = put_free_name(columns, count,
-                           table->hidden[VTABI_ALLOW_FILTERING][1] < 0 ? "ringlet_allow_filtering"
-                                                                       : "allow_filtering",
-                           &name);
+                           vtabi_hidden_names[VTABI_ALLOW_FILTERING][has_short_name], &name);
     uint8_t *copy = rc == BASE_OK ? base_arena_alloc(&table->arena, name.len) : NULL;
     if (copy) {
         memcpy(copy, name.data, name.len);

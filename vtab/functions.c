@@ -287,6 +287,20 @@ static void consistency_function(sqlite3_context *context, int argc, sqlite3_val
     sqlite3_result_text(context, base_consistency_name(host->consistency), -1, SQLITE_TRANSIENT);
 }
 
+static void serial_consistency_function(sqlite3_context *context, int argc, sqlite3_value **argv)
+{
+    struct vtabi_host *host = host_of(context);
+    const int code =
+        argc == 1 ? base_consistency_parse(text_argument(argv[0])) : host->serial_consistency;
+    if (argc > 1 || (code != BASE_CL_SERIAL && code != BASE_CL_LOCAL_SERIAL)) {
+        sqlite3_result_error(context, "ringlet_serial_consistency: pass 'SERIAL' or 'LOCAL_SERIAL'",
+                             -1);
+        return;
+    }
+    host->serial_consistency = code;
+    sqlite3_result_text(context, base_consistency_name(code), -1, SQLITE_STATIC);
+}
+
 static int set_batch(struct vtabi_host *host, struct base_slice mode, struct base_err *err)
 {
     bool unlogged = base_slice_equal_nocase(mode, BASE_SLICE_LIT("unlogged"));
@@ -505,6 +519,7 @@ int vtabi_functions_register(struct vtabi_host *host)
         {"ringlet_close", 0, SQLITE_DIRECTONLY, close_function},
         {"ringlet_connect", -1, SQLITE_DIRECTONLY, connect_function},
         {"ringlet_consistency", -1, SQLITE_DIRECTONLY, consistency_function},
+        {"ringlet_serial_consistency", -1, SQLITE_DIRECTONLY, serial_consistency_function},
         {"ringlet_batch", -1, SQLITE_DIRECTONLY, batch_function},
         {"ringlet_join_prefetch", -1, SQLITE_DIRECTONLY, join_prefetch_function},
         {"ringlet_uuid", 0, SQLITE_INNOCUOUS, uuid_function},

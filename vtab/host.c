@@ -20,7 +20,10 @@ struct vtabi_host *vtabi_host_new(sqlite3 *db)
 {
     struct vtabi_host *host = sqlite3_malloc64(sizeof *host);
     if (host)
-        *host = (struct vtabi_host){.db = db, .refs = 1, .consistency = BASE_CL_LOCAL_QUORUM};
+        *host = (struct vtabi_host){.db = db,
+                                    .refs = 1,
+                                    .consistency = BASE_CL_LOCAL_QUORUM,
+                                    .serial_consistency = BASE_CL_SERIAL};
     return host;
 }
 

@@ -75,7 +75,7 @@ static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv
                          struct base_buf *out, bool *rows, struct base_err *err)
 {
     const struct node_query_options options = {.consistency = host->consistency,
-                                               .serial_consistency = BASE_CL_SERIAL};
+                                               .serial_consistency = host->serial_consistency};
     const struct cql_result *result;
     struct node_query *query;
     struct vtabi_link *link;
@@ -239,7 +239,8 @@ static int run_page(struct query_cursor *c, struct base_err *err)
 {
     const struct query_table *table = (const struct query_table *)c->base.pVtab;
     const struct node_query_options options = {.consistency = table->host->consistency,
-                                               .serial_consistency = BASE_CL_SERIAL,
+                                               .serial_consistency =
+                                                   table->host->serial_consistency,
                                                .page_size = PAGE_ROWS,
                                                .paging_state = base_buf_view(&c->paging_state)};
     c->page_row = 0;

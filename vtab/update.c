@@ -42,12 +42,10 @@ static int constraint(struct vtabi_write *w, int rc)
  * determines the lifetime of the other columns, so it is looked for in the statement's text. */
 static bool assigns_hidden(const struct vtabi_write *w, enum vtabi_hidden kind, int name)
 {
-    static const char *const names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
-        [VTABI_TTL] = {"ringlet_ttl", "ttl"},
-        [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"}};
     return vtabi_is_assigned(w, w->table->hidden[kind][name]) ||
-           (w->image.len && names[kind][name] &&
-            vtabi_is_in_set_list(w->table->host->db, w->table->name, names[kind][name]));
+           (w->image.len && (kind == VTABI_TTL || kind == VTABI_WRITETIME) &&
+            vtabi_is_in_set_list(w->table->host->db, w->table->name,
+                                 vtabi_hidden_names[kind][name]));
 }
 
 /* By each of its names: the last that says something counts. */
@@ -86,11 +84,23 @@ static int set_writetime(struct vtabi_write *w, sqlite3_value *value)
     return node_timestamp_check(w->table->link->node, w->binding->table, ts, w->err);
 }
 
+static bool is_serial(int consistency)
+{
+    return consistency == BASE_CL_SERIAL || consistency == BASE_CL_LOCAL_SERIAL;
+}
+
+/* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK. */
+static bool is_conditional_insert(const struct vtabi_write *w)
+{
+    return w->insert && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL ||
+                         w->conflict == SQLITE_ROLLBACK);
+}
+
 static int set_level(struct vtabi_write *w, sqlite3_value *value)
 {
     const char *text = (const char *)sqlite3_value_text(value);
     int code = text ? base_consistency_parse(base_slice_str(text)) : -1;
-    if (code < 0 || code == BASE_CL_SERIAL || code == BASE_CL_LOCAL_SERIAL)
+    if (code < 0 || (is_serial(code) && !is_conditional_insert(w)))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s.consistency: '%s' is no consistency level for writes",
                             w->table->name, text ? text : "");
@@ -102,7 +112,14 @@ static int set_consistency(struct vtabi_write *w)
 {
     int scan = w->insert ? -1 : w->table->scan_consistency;
     w->consistency = scan >= 0 ? scan : w->table->host->consistency;
-    return set_by_names(w, VTABI_CONSISTENCY, set_level);
+    w->local_serial = w->table->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
+    int rc = set_by_names(w, VTABI_CONSISTENCY, set_level);
+    /* A serial level chooses the Paxos quorum, and the row is committed to the same quorum. */
+    if (is_serial(w->consistency) && is_conditional_insert(w)) {
+        w->local_serial = w->consistency == BASE_CL_LOCAL_SERIAL;
+        w->consistency = w->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM;
+    }
+    return rc;
 }
 
 static int set_hidden(struct vtabi_write *w)
@@ -301,7 +318,8 @@ static int submit_if_absent(struct vtabi_write *w)
     struct vtabi_table *table = w->table;
     const struct base_write what = {.mutations = base_buf_view(&w->w->mutation),
                                     .mutation_count = 1,
-                                    .consistency = w->consistency};
+                                    .consistency = w->consistency,
+                                    .local_serial = w->local_serial};
     enum node_insert_scope scope = NODE_INSERT_IN_STATEMENT;
     if (!sqlite3_get_autocommit(table->host->db))
         scope = NODE_INSERT_IN_TRANSACTION;
@@ -370,8 +388,7 @@ static int insert(struct vtabi_write *w)
         return constraint(w, base_err_set(w->err, BASE_E_INVALID,
                                           "%s: give the clustering columns, or a static column",
                                           w->table->name));
-    bool condition = w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL ||
-                     w->conflict == SQLITE_ROLLBACK;
+    bool condition = is_conditional_insert(w);
     if (condition && w->has_writetime)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: a conditional INSERT chooses its own write time: remove writetime "

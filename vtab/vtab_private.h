@@ -79,7 +79,7 @@ struct vtabi_host {
     size_t connected_count;
     /* of the latest ringlet_connect; NULL: not given */
     char *connect_options[VTABI_CONNECT_OPTIONS];
-    int consistency;
+    int consistency, serial_consistency;
     bool unlogged;
     struct vtabi_marker marker;   /* of the explicit transaction that last read without writing */
     struct vtabi_link *enlisting; /* the link that ringlet_enlist is about to join */
@@ -126,6 +126,8 @@ enum vtabi_hidden {
     VTABI_HIDDEN_KINDS
 };
 enum { VTABI_HIDDEN_NAMES = 2 };
+/* The long name and the short name of each hidden column. */
+extern const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES];
 
 struct vtabi_table {
     sqlite3_vtab base; /* first */
@@ -459,6 +461,7 @@ struct vtabi_write {
     int64_t ts, now_s;
     int32_t ttl;
     int consistency;
+    bool local_serial;          /* a conditional insert is decided in the local data centre */
     struct vtabi_row *old;      /* the row as it is, when it was read */
     struct base_slice old_pkey; /* UPDATE: the partition of the row */
     struct base_slice counters; /* cells.c: as they were; empty: INSERT */

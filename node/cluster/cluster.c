@@ -74,11 +74,14 @@ struct inbound {
     struct inbound *next;
 };
 
-/* SimpleSnitch: one data centre, one rack, whatever dc and rack say. */
+/* Returns an empty name for a coordinator-only node that takes its first contact's data centre. */
 static struct base_slice own_dc(const struct node *node)
 {
-    return node->settings.snitch ? BASE_SLICE_LIT("datacenter1")
-                                 : base_slice_str(node->settings.dc);
+    if (!node->guest)
+        return node->settings.snitch ? BASE_SLICE_LIT("datacenter1")
+                                     : base_slice_str(node->settings.dc);
+    const char *option = strstr(node->dir, NODEI_CONTACTS_DC);
+    return base_slice_str(option ? option + strlen(NODEI_CONTACTS_DC) : "");
 }
 
 static bool compresses(const struct nodei_cluster *cluster, struct base_uuid to)
@@ -92,7 +95,7 @@ static bool compresses(const struct nodei_cluster *cluster, struct base_uuid to)
         return true;
     default:
         member = ring_member_find(ring, to);
-        return member >= 0 && !base_slice_equal(ring->members[member].dc, own_dc(cluster->node));
+        return member >= 0 && !base_slice_equal(ring->members[member].dc, repl_dc(cluster->repl));
     }
 }
 
@@ -547,10 +550,10 @@ static int split_seeds(const char *text, uint16_t port, struct base_arena *arena
     if (!seeds)
         return base_err_no_memory(err, "seeds");
     *count = 0;
-    while (*text) {
+    while (*text && *text != '?') {
         char one[RING_ADDRESS_LEN_MAX + 1], host[64], shown[RING_ADDRESS_LEN_MAX + 1];
         uint16_t seed_port = port;
-        size_t len = strcspn(text, ", ");
+        size_t len = strcspn(text, ", ?");
         if (len >= sizeof one)
             return base_err_set(err, BASE_E_CONFIG, "seeds: \"%s\" holds too long an address",
                                 text);
@@ -624,7 +627,7 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
     config.clock_fail_ns = s->clock_fail_ns;
     config.cluster_name = base_slice_str(s->cluster_name);
     config.address = base_slice_str(cluster->address);
-    config.dc = node->guest ? (struct base_slice){0} : own_dc(node);
+    config.dc = own_dc(node);
     config.rack = s->snitch ? BASE_SLICE_LIT("rack1") : base_slice_str(s->rack);
     config.guest = node->guest;
     config.replace = base_slice_str(s->replace);

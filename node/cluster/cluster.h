@@ -206,6 +206,9 @@ struct nodei_transaction {
 /* Hand `task` to the loop. */
 void nodei_cluster_post(struct nodei_cluster *cluster, struct net_task *task);
 
+/* Introduces the name of the local data centre at the end of a coordinator-only node's contacts. */
+#define NODEI_CONTACTS_DC "?dc="
+
 /* `seeds`: HOST:PORT, …: the configuration's, or a guest's contacts. */
 BASE_MUST int nodei_cluster_open(struct node *node, const char *seeds,
                                  const struct nodei_daemon *daemon,

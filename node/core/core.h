@@ -354,6 +354,7 @@ struct nodei_txn {
     size_t *guards;
     size_t guard_count, guard_cap;
     int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
+    bool guards_are_local;    /* every guarded insert asked for LOCAL_SERIAL */
     struct nodei_tally tally;
     bool aborted; /* a write was rejected: the transaction can only be rolled back */
 };

@@ -212,7 +212,9 @@ static int send_on(struct nodei_foreign *f, struct nodei_wire *wire,
                     .has_page_size = options->page_size > 0,
                     .page_size = options->page_size,
                     .paging_state = options->paging_state,
-                    .serial_consistency = CQL_SERIAL_DEFAULT},
+                    .has_serial_consistency = options->local_serial,
+                    .serial_consistency =
+                        options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
     };
     rc = called(wire, driver_execute_begin(&wire->c, &execute, err));
     wire->awaits = rc == BASE_OK;

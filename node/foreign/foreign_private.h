@@ -227,6 +227,7 @@ struct nodei_ask_options {
     struct base_slice paging_state;
     const struct node_session *session; /* whose interrupts count */
     bool once;                          /* done twice it is not the same */
+    bool local_serial;                  /* a condition is decided at LOCAL_SERIAL */
 };
 /* Send a statement without waiting for its answer … */
 BASE_MUST int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,

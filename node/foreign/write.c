@@ -38,7 +38,7 @@ struct writing {
     struct base_uuid table_id;
     struct base_slice pkey;
     int64_t now_s;
-    bool if_absent, logged;
+    bool if_absent, local_serial, logged;
     struct base_err *err; /* not NULL */
 };
 
@@ -355,8 +355,10 @@ static int write_mutation(struct writing *w, struct base_mutation *m)
 
 static struct nodei_ask_options options_of(const struct writing *w)
 {
-    return (struct nodei_ask_options){
-        .consistency = w->consistency, .session = w->session, .once = w->if_absent};
+    return (struct nodei_ask_options){.consistency = w->consistency,
+                                      .session = w->session,
+                                      .once = w->if_absent,
+                                      .local_serial = w->local_serial};
 }
 
 /* The answer to a statement that was sent on `wire`; again, if the connection broke. */
@@ -536,6 +538,7 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
                         .consistency = what->consistency,
                         .now_s = node_now_s(session->node),
                         .if_absent = what->condition.len > 0,
+                        .local_serial = what->local_serial,
                         .logged = what->logged,
                         .err = &own};
     struct base_reader in = base_reader(what->mutations);

@@ -287,6 +287,9 @@ static void answer_health(struct nodei_api *api, struct net_http_request *reques
         repl_get_degraded(api->node->cluster->repl, &report);
         rc = base_degraded_check_ready(&report, &err);
     }
+    if (rc == BASE_OK && ready && !repl_is_seen_by_peers(api->node->cluster->repl))
+        rc = base_err_set(&err, BASE_E_STOPPED,
+                          "this node has started, and other members have not marked it UP yet");
     if (rc == BASE_OK)
         net_http_respond(request, 200, "text/plain", BASE_SLICE_LIT("ok\n"));
     else

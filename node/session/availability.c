@@ -1,4 +1,5 @@
-/* Asks the event loop whether enough replicas are alive for a write, without sending the write. */
+/* Asks the event loop whether enough replicas are alive for a write, without sending the write,
+ * and lets a coordinator-only node refresh the members' liveness before it fails a request. */
 #include <unistd.h>
 
 #include "base/type/key.h"
@@ -9,14 +10,40 @@
 #include "node/session/write_checks.h"
 #include "replication/replication.h"
 
-/* A coordinator-only node that has been idle must first fetch the members' liveness. The session
- * polls for it with exponential backoff, for about a second in total. */
+/* While a coordinator-only node fetches the members' liveness, the session
+ * polls with exponential backoff, for about a second in total. */
 #define POLL_US_MIN 125u
 #define POLL_US_MAX 512000u
 
 static void check_on_loop(void *ctx, struct repl *repl)
 {
     repl_check_available(repl, ctx);
+}
+
+struct liveness_wait {
+    uint64_t since_ns;
+    bool pending;
+};
+
+static void await_on_loop(void *ctx, struct repl *repl)
+{
+    struct liveness_wait *wait = ctx;
+    wait->pending = repl_await_liveness(repl, &wait->since_ns);
+}
+
+bool nodei_refresh_liveness(struct node_session *session)
+{
+    struct liveness_wait wait = {0};
+    for (unsigned poll_us = POLL_US_MIN; session->node->guest; poll_us *= 2) {
+        if (nodei_on_loop(session->node, await_on_loop, &wait, NULL) != BASE_OK)
+            break;
+        if (!wait.pending)
+            return true;
+        if (poll_us > POLL_US_MAX || nodei_interrupted(session))
+            break;
+        usleep(poll_us);
+    }
+    return false;
 }
 
 int nodei_check_available_in_cluster(struct node_session *session, const struct base_table *table,

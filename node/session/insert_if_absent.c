@@ -56,7 +56,8 @@ static int report_exists(struct base_err *err)
 
 /* Writes the row with IF NOT EXISTS, outside the session's transaction. */
 static int write_if_absent(struct node_session *session, const struct base_table *table,
-                           const struct target *target, int consistency, struct base_err *err)
+                           const struct target *target, int consistency, bool local_serial,
+                           struct base_err *err)
 {
     struct base_buf condition;
     base_buf_init(&condition, SIZE_MAX / 2);
@@ -66,7 +67,8 @@ static int write_if_absent(struct node_session *session, const struct base_table
     const struct base_write what = {.mutations = target->bytes,
                                     .mutation_count = 1,
                                     .condition = base_buf_view(&condition),
-                                    .consistency = consistency};
+                                    .consistency = consistency,
+                                    .local_serial = local_serial};
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     rc = rc == BASE_OK ? node_write(session, table, &what, NULL, err)
                        : base_err_no_memory(err, "conditional insert");
@@ -128,6 +130,7 @@ static int write_with_guard(struct node_session *session, const struct base_tabl
         return rc;
     if (txn->guard_count == 0)
         txn->guarded_since_us = node_timestamp(session->node);
+    txn->guards_are_local = what->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
     txn->guards[txn->guard_count++] = offset;
     return BASE_OK;
 }
@@ -141,7 +144,7 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
     decode_target(what->mutations, node_now_s(session->node), &target);
     if (scope != NODE_INSERT_IN_TRANSACTION && !nodei_has_checked_reads(session) &&
         session->txn.count == 0 && (scope == NODE_INSERT_ONLY_ROW || session->unlogged))
-        return write_if_absent(session, table, &target, what->consistency, err);
+        return write_if_absent(session, table, &target, what->consistency, what->local_serial, err);
     int rc = check_absent(session, table, &target, what->consistency, err);
     if (rc != BASE_OK)
         return rc;
@@ -296,7 +299,8 @@ static int commit_row_by_row(struct node_session *session, const struct base_sch
         decode_guarded(session, what, written, 0, &target);
         rc = find_table(schema, &target, &table, err);
         if (rc == BASE_OK)
-            rc = write_if_absent(session, table, &target, what->consistency, err);
+            rc = write_if_absent(session, table, &target, what->consistency,
+                                 session->txn.guards_are_local, err);
         written += rc == BASE_OK;
     }
     if (rc == BASE_E_CONDITION && written == 0)

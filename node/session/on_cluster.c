@@ -29,6 +29,7 @@
 #define WAIT_SLICE_NS 20000000L
 #define PAGE_ROWS 5000
 #define CHANGE_RETRY_NS 1000000u
+#define REPEAT_TIME_MIN_NS 100000000u /* a write with less time left is not repeated */
 /* a last page up to this is copied, and the read is over for the loop */
 #define LAST_PAGE_BYTES ((size_t)64 << 10)
 
@@ -227,23 +228,20 @@ static int look_up(struct node_session *session, const struct base_table *table,
     return BASE_OK;
 }
 
-static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *what, bool durable, struct base_buf *current,
-                     struct base_err *err)
+/* `timeout_ns` is 0 for the configured timeout. */
+static int write_once(struct node_session *session, const struct base_table *table,
+                      const struct base_write *what, uint64_t timeout_ns, struct base_buf *current,
+                      struct base_err *err)
 {
-    (void)durable;
     struct nodei_cluster *cluster = session->node->cluster;
-    int rc = nodei_cluster_wait(session->node, session, err);
-    if (rc != BASE_OK)
-        return rc;
     struct nodei_write_call *call = session->write_call;
     if (!call)
         call = session->write_call = write_call_new(cluster);
     if (!call)
         return base_err_no_memory(err, "write");
     base_buf_reset(&call->current);
-    call->write = (struct repl_write){.done = write_done};
-    rc = keep_bytes(&call->write, what, err);
+    call->write = (struct repl_write){.timeout_ns = timeout_ns, .done = write_done};
+    int rc = keep_bytes(&call->write, what, err);
     if (rc != BASE_OK)
         return rc;
     waiter_reset(&call->waiter);
@@ -267,6 +265,55 @@ static int write_now(struct node_session *session, const struct base_table *tabl
         rc = base_err_set(err, BASE_E_NOMEM,
                           "nothing was written; and no memory for what the condition found");
     return rc;
+}
+
+/* Repeats a plain write that too few replicas acknowledged, within what is left of its timeout. The
+ * first attempt may have taken effect, so its error stands unless the second one succeeds. */
+static int repeat_write(struct node_session *session, const struct base_table *table,
+                        const struct base_write *what, uint64_t deadline_ns)
+{
+    struct base_clock *clock = session->node->clock;
+    struct base_err ignored = {0};
+    if (base_clock_mono(clock).ns + REPEAT_TIME_MIN_NS > deadline_ns ||
+        !nodei_refresh_liveness(session))
+        return BASE_E_TIMEOUT;
+    const uint64_t now_ns = base_clock_mono(clock).ns;
+    return now_ns < deadline_ns &&
+                   write_once(session, table, what, deadline_ns - now_ns, NULL, &ignored) == BASE_OK
+               ? BASE_OK
+               : BASE_E_TIMEOUT;
+}
+
+/* A coordinator-only node skips replicas that were reported dead, although they may be back. If
+ * that can be why the write failed, it is repeated once with fresh liveness (decision 51). */
+static int write_now(struct node_session *session, const struct base_table *table,
+                     const struct base_write *what, bool durable, struct base_buf *current,
+                     struct base_err *err)
+{
+    struct node *node = session->node;
+    (void)durable;
+    int rc = nodei_cluster_wait(node, session, err);
+    if (rc != BASE_OK)
+        return rc;
+    const uint64_t began_ns = node->guest ? base_clock_mono(node->clock).ns : 0;
+    rc = write_once(session, table, what, 0, current, err);
+    if (rc == BASE_E_UNAVAILABLE && nodei_refresh_liveness(session))
+        rc = write_once(session, table, what, 0, current, err);
+    if (rc == BASE_E_TIMEOUT && node->guest && session->write_call->write.outcome.repeat_safe)
+        rc = repeat_write(session, table, what, began_ns + node->settings.write_request_timeout_ns);
+    if (rc == BASE_OK)
+        base_err_clear(err);
+    return rc;
+}
+
+static int transact(struct node_session *session, struct base_transaction *what,
+                    struct base_err *err)
+{
+    int rc = nodei_transact_in_cluster(session, what, err);
+    if (rc != BASE_E_UNAVAILABLE || !nodei_refresh_liveness(session))
+        return rc;
+    base_err_clear(err);
+    return nodei_transact_in_cluster(session, what, err);
 }
 
 /* Writes that nobody waits for. */
@@ -561,7 +608,7 @@ const struct nodei_backend nodei_backend_cluster = {
     .check_available = nodei_check_available_in_cluster,
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
     .write = write_now,
-    .transact = nodei_transact_in_cluster,
+    .transact = transact,
     .read = open_read,
     .park = nodei_pages_park,
     .change = change_schema,

@@ -131,6 +131,11 @@ BASE_MUST int nodei_validate_reads(struct node_session *session, const struct ba
 BASE_MUST int nodei_write_checked(struct node_session *session, const struct base_write *write,
                                   struct base_err *err);
 
+/* Fetches the members' liveness again after a request of a coordinator-only node has found too few
+ * replicas. Blocks for about a second at most. Returns true if the request should be repeated, and
+ * false on a member, after an interrupt, and if the contacts are silent. */
+bool nodei_refresh_liveness(struct node_session *session);
+
 void nodei_write_call_free(struct nodei_write_call *call);
 
 /* The level at which a read of the table asks replicas: of a partition of a transactional one

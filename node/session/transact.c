@@ -91,6 +91,7 @@ struct plain {
     struct base_mutation *all; /* by partition */
     size_t count, next;        /* next: the first of the next transaction */
     struct base_buf mutations; /* of the transaction under way */
+    bool has_committed;        /* an earlier transaction of this write has */
 };
 
 static int by_partition(const void *a, const void *b)
@@ -187,7 +188,12 @@ static void go_on(struct plain *p)
 static void transaction_done(struct nodei_transaction *t)
 {
     struct plain *p = BASE_CONTAINER(t, struct plain, transaction);
-    p->write->outcome = t->outcome;
+    struct repl_outcome *outcome = &p->write->outcome;
+    *outcome = t->outcome;
+    if (outcome->rc == BASE_E_UNAVAILABLE && p->has_committed) /* it must not be repeated blindly */
+        outcome->rc = base_err_wrap(&outcome->err, BASE_E_UNKNOWN,
+                                    "partial write: earlier partitions stay written");
+    p->has_committed = true;
     if (t->outcome.rc == BASE_OK && p->next < p->count)
         go_on(p);
     else

@@ -195,6 +195,7 @@ static int answer_write(struct nodei_answerer *a, struct base_reader *in, struct
     what.consistency = consistency;
     what.logged = flags & NODEI_WRITE_LOGGED;
     what.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
+    what.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
     what.mutation_count = (size_t)count;
     what.mutations = base_slice(in->p, base_reader_left(in));
     int rc = nodei_check_consistency(what.consistency, true, err);

@@ -569,7 +569,8 @@ static int write_there(struct node_session *session, const struct base_table *ta
     *p++ = NODEI_ASK_WRITE;
     *p++ = (uint8_t)what->consistency;
     *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |
-                     (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0));
+                     (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
+                     (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0));
     p = base_put_varint(p, what->mutation_count);
     p = base_put_varint(p, what->condition.len);
     const struct base_slice parts[] = {

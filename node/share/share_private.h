@@ -30,7 +30,12 @@ enum nodei_question {
      * cluster_size_max varint (struct nodei_availability) */
     NODEI_ASK_AVAILABLE,
 };
-enum { NODEI_WRITE_LOGGED = 1, NODEI_WRITE_DURABLE = 2, NODEI_WRITE_KEEPS_TIMESTAMPS = 8 };
+enum {
+    NODEI_WRITE_LOGGED = 1,
+    NODEI_WRITE_DURABLE = 2,
+    NODEI_WRITE_LOCAL_SERIAL = 4,
+    NODEI_WRITE_KEEPS_TIMESTAMPS = 8
+};
 
 /* The greeting, on the socket; both ways, a text behind it. */
 struct nodei_greeting {

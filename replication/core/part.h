@@ -36,9 +36,11 @@ struct repli_part {
     void (*on_fences)(struct repl *repl);
     /* A client's request begins. */
     void (*on_request)(struct repl *repl);
-    void (*on_unavailable)(struct repl *repl); /* too few replicas answer: who lives, who owns? */
     /* Adds the part's degraded states (base/health/degraded.h). Members only; once a second. */
     void (*report_degraded)(const struct repl *repl, struct base_degraded *report);
+    /* Too few replicas responded at `since_ns`. Returns true while the part is finding out whether
+     * its view of the members was outdated; the caller then calls again later. */
+    bool (*await_liveness)(struct repl *repl, uint64_t since_ns);
 };
 
 /* For each part that has the function. */

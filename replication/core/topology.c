@@ -130,6 +130,11 @@ void repli_liveness_changed(struct repl *repl, size_t member, bool alive)
         repl->ports.changed(repl->ports.ctx);
 }
 
+struct base_slice repl_dc(const struct repl *repl)
+{
+    return repl->config.dc;
+}
+
 bool repl_is_alive(const struct repl *repl, struct base_uuid host_id)
 {
     return repl->is_alive(repl, host_id);

@@ -88,6 +88,7 @@ static void answered(struct repl *repl, struct repli_gossip_peer *peer, uint32_t
 
 static void undelivered(struct repl *repl, struct repli_gossip_peer *peer)
 {
+    peer->is_introduced = true;
     if (repli_now(repl) >= repl->gossip->starts_until_ns) /* else it may be starting, as we are */
         peer->hoped_until_ns = 0;
     if (!peer->alive)
@@ -471,6 +472,10 @@ static void handle_ack2(struct repl *repl, struct repl_inbound *in)
 
 static void gossip_handle(struct repl *repl, struct repl_inbound *in)
 {
+    const size_t sender = repli_gossip_find(repl->gossip, in->message.sender);
+    if (sender < repl->gossip->count &&
+        (in->message.verb == REPL_VERB_GOSSIP || in->message.verb == REPL_VERB_ECHO))
+        repl->gossip->peers[sender]->is_introduced = true;
     switch ((enum repl_verb)in->message.verb) {
     case REPL_VERB_GOSSIP:
         handle_syn(repl, in);
@@ -734,6 +739,7 @@ static void gossip_start(struct repl *repl)
     if (repli_is_guest(repl))
         return;
     struct repli_gossip *gossip = repl->gossip;
+    gossip->started_ns = repli_now(repl);
     gossip->starts_until_ns = repli_now(repl) + HOPE_INTERVALS * repl->config.gossip_interval_ns;
     for (size_t i = 0; i < gossip->count; i++)
         gossip->peers[i]->hoped_until_ns = gossip->starts_until_ns;

@@ -36,6 +36,8 @@ struct repli_gossip_peer {
     uint32_t alive_generation; /* whose answer made it alive */
     /* a message could not be delivered; an ECHO in the next round decides */
     bool suspect;
+    /* Since our start it has got a response from us, which marks us UP, or it was unreachable. */
+    bool is_introduced;
     bool by_id;      /* its list of members is not ours */
     bool tell;       /* our own state is to go to it at once, not by rounds */
     bool queued;     /* waits for its ECHO */
@@ -53,8 +55,9 @@ struct repli_gossip {
     struct repli_gossip_state own;
     uint64_t beat_ns; /* when own.version went up */
     struct repli_timer round;
-    uint64_t round_ns;        /* when the last one was; 0: none yet */
-    uint64_t spare_until_ns;  /* we were stopped: nobody is convicted until then */
+    uint64_t round_ns;       /* when the last one was; 0: none yet */
+    uint64_t spare_until_ns; /* we were stopped: nobody is convicted until then */
+    uint64_t started_ns;
     uint64_t starts_until_ns; /* so long who was never heard of may live */
     /* rounds left in which members never heard of are spoken to */
     unsigned greetings;

@@ -4,7 +4,8 @@
 #include "replication/gossip/gossip_private.h"
 #include "replication/replication.h"
 
-#define AWAITED_INTERVALS 3 /* so long nothing else is sent to the same peer */
+#define INTRODUCTION_NS UINT64_C(500000000) /* the longest wait for silent peers after a start */
+#define AWAITED_INTERVALS 3                 /* so long nothing else is sent to the same peer */
 
 bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id)
 {
@@ -15,6 +16,18 @@ bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id)
         return false;
     const struct repli_gossip_peer *peer = repl->gossip->peers[at];
     return peer->alive || repli_now(repl) < peer->hoped_until_ns;
+}
+
+bool repl_is_seen_by_peers(struct repl *repl)
+{
+    const struct repli_gossip *gossip = repl->gossip;
+    bool is_seen = true;
+    repli_event_begin(repl);
+    if (gossip && repli_now(repl) - gossip->started_ns < INTRODUCTION_NS)
+        for (size_t i = 0; i < gossip->count; i++)
+            is_seen = is_seen && (gossip->peers[i]->self || gossip->peers[i]->is_introduced);
+    repli_event_end(repl);
+    return is_seen;
 }
 
 static uint64_t known_epoch(const struct repli_gossip_peer *peer)

@@ -12,7 +12,9 @@
  *     that is long back.
  *  3. Contacts are the configured ones, then all members; one that fails is passed over for the
  *     next.
- *  4. A change is put to another contact only if the one before certainly proposed nothing. */
+ *  4. A change is put to another contact only if the one before certainly proposed nothing.
+ *  5. A request does not fail on the basis of an old liveness report: it first waits for one that
+ *     was requested after the failure (await_liveness, docs/decisions/0051). */
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata.h"
@@ -51,6 +53,11 @@ struct repli_guest {
     bool snapshot_wanted, liveness_wanted, ready, has_liveness;
     struct repli_incoming incoming; /* the snapshot, as far as it has come */
     uint64_t liveness_ns;
+    /* A sweep asks one contact after another without backoff, until one reports the liveness. */
+    size_t sweep_tries;      /* attempts that the current sweep has left; 0: there is no sweep */
+    uint64_t sweep_began_ns; /* of the current or latest sweep */
+    uint64_t checked_ns;     /* when the latest report was requested, or a failed sweep began */
+    bool has_unknown_dc;     /* no member is in the configured data centre */
     bool alive[RING_MEMBERS_MAX]; /* by index of the ring */
     struct guest_change *changes;
     uint8_t dc[RING_NAME_LEN_MAX], rack[RING_NAME_LEN_MAX]; /* taken from the first contact */
@@ -75,7 +82,8 @@ static struct repli_peer contact_peer(const struct repl *repl, size_t at)
     return member >= 0 ? repli_member_peer(repl, (size_t)member) : peer;
 }
 
-/* The next one; members that are said to be dead are left out. */
+/* Moves to the next contact. Members that are reported dead are skipped until the others have
+ * failed, because after an outage they may be the only ones that run. */
 static void next_contact(struct repl *repl)
 {
     struct repli_guest *g = repl->guest;
@@ -84,7 +92,8 @@ static void next_contact(struct repl *repl)
     g->contact_generation = 0;
     for (size_t i = 0; i < n; i++) {
         g->contact = (g->contact + 1) % n;
-        if (g->contact < seeds || !g->has_liveness || g->alive[g->contact - seeds])
+        if (g->contact < seeds || !g->has_liveness || g->alive[g->contact - seeds] ||
+            g->attempts >= n)
             return;
     }
 }
@@ -137,23 +146,47 @@ static void end_reached(struct repl *repl)
 
 /* What a contact tells. */
 
-/* A guest that was told no data centre is in its first contact's: what is local to that is local to
- * it. */
-static void take_place(struct repl *repl)
+/* Takes the data centre and rack of the contact that answered. The contact is identified by its
+ * host ID, so the name or port through which it was reached does not matter. */
+static int adopt_contact_location(struct repl *repl, struct base_err *err)
 {
     struct repli_guest *g = repl->guest;
-    for (size_t i = 0; i < repl->config.seed_count && repl->config.dc.len == 0; i++) {
-        int member = ring_member_find_address(repl->ring, repl->config.seeds[i]);
-        if (member < 0)
-            continue;
-        const struct ring_member *m = &repl->ring->members[member];
-        BASE_ASSERT(m->dc.len <= sizeof g->dc && m->rack.len <= sizeof g->rack);
-        memcpy(g->dc, m->dc.data, m->dc.len);
-        memcpy(g->rack, m->rack.data, m->rack.len);
-        repl->config.dc = base_slice(g->dc, m->dc.len);
-        repl->config.rack = base_slice(g->rack, m->rack.len);
-        repli_snitch_on_epoch(repl); /* who is near */
-    }
+    const int member = ring_member_find(repl->ring, g->contact_id);
+    if (member < 0)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "the contact is not a member of the cluster");
+    const struct ring_member *m = &repl->ring->members[member];
+    BASE_ASSERT(m->dc.len <= sizeof g->dc && m->rack.len <= sizeof g->rack);
+    memcpy(g->dc, m->dc.data, m->dc.len);
+    memcpy(g->rack, m->rack.data, m->rack.len);
+    repl->config.dc = base_slice(g->dc, m->dc.len);
+    repl->config.rack = base_slice(g->rack, m->rack.len);
+    repli_snitch_on_epoch(repl); /* who is near */
+    return BASE_OK;
+}
+
+/* Returns the index of the first member in `dc`, or the number of members. */
+static size_t find_member_in_dc(const struct ring_state *ring, struct base_slice dc)
+{
+    size_t i = 0;
+    while (i < ring->member_count && !base_slice_equal(ring->members[i].dc, dc))
+        i++;
+    return i;
+}
+
+static int check_configured_dc(const struct repl *repl, struct base_err *err)
+{
+    const struct ring_state *ring = repl->ring;
+    char names[256] = "";
+    if (find_member_in_dc(ring, repl->config.dc) < ring->member_count)
+        return BASE_OK;
+    for (size_t i = 0, len = 0; i < ring->member_count && len < sizeof names; i++)
+        if (find_member_in_dc(ring, ring->members[i].dc) == i)
+            len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len ? ", " : "",
+                                    BASE_SLICE_ARG(ring->members[i].dc));
+    return base_err_set(err, BASE_E_CONFIG,
+                        "the cluster has no data centre \"%.*s\": it has %s (names are "
+                        "case-sensitive)",
+                        BASE_SLICE_ARG(repl->config.dc), names);
 }
 
 static void became_ready(struct repl *repl)
@@ -162,11 +195,20 @@ static void became_ready(struct repl *repl)
     struct base_err err;
     if (g->ready || !g->has_liveness || repl->ring->member_count == 0)
         return;
-    if (repli_speaks_enough(repl, &err) != BASE_OK) {
+    int rc = repli_speaks_enough(repl, &err);
+    if (rc == BASE_OK)
+        rc = repl->config.dc.len ? check_configured_dc(repl, &err)
+                                 : adopt_contact_location(repl, &err);
+    if (rc != BASE_OK) {
         describe(repl, err.text);
+        g->has_unknown_dc = rc == BASE_E_CONFIG;
+        if (rc == BASE_E_UNAVAILABLE)
+            next_contact(repl);
+        repli_timer_arm_after(repl, &g->poll, POLL_NS); /* the members may change */
+        if (repl->ports.changed)
+            repl->ports.changed(repl->ports.ctx);
         return;
     }
-    take_place(repl);
     g->ready = true;
     describe(repl, "coordinates");
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: a guest of \"%.*s\" %s",
@@ -250,6 +292,8 @@ static void count_answer(struct repl *repl, bool good, const struct base_message
         g->contact_generation = reply->generation;
     } else {
         g->attempts++;
+        if (g->sweep_tries && --g->sweep_tries == 0)
+            g->checked_ns = g->sweep_began_ns;
         next_contact(repl);
         if (!g->ready)
             describe(repl, "no contact has answered");
@@ -318,7 +362,10 @@ static void liveness_told(struct repl *repl, struct repli_call *call, int rc,
     if (good) {
         repli_clocks_follow(repl, call->sent_ns, reply);
         g->has_liveness = true;
-        g->liveness_wanted = false;
+        g->checked_ns = call->sent_ns;
+        if (call->sent_ns >= g->sweep_began_ns)
+            g->sweep_tries = 0;
+        g->liveness_wanted = g->sweep_tries > 0;
         g->liveness_ns = repli_now(repl);
         if (all_live(repl))
             repli_timer_disarm(repl, &g->poll);
@@ -376,14 +423,14 @@ static void go_on(struct repl *repl)
     struct repli_guest *g = repl->guest;
     if (repl->closing || repli_timer_is_armed(&g->timer))
         return;
+    if (g->attempts == 0 || g->sweep_tries) {
+        ask_contact(repl);
+        return;
+    }
     if (g->attempts >= ATTEMPTS_MAX && g->ready) { /* the next request begins anew */
         g->attempts = 0;
         g->wanted = repl_epoch(repl);
         g->liveness_wanted = false;
-        return;
-    }
-    if (g->attempts == 0) {
-        ask_contact(repl);
         return;
     }
     unsigned shift = g->attempts - 1 < 7 ? g->attempts - 1 : 7;
@@ -402,25 +449,44 @@ static void guest_touch(struct repl *repl)
     go_on(repl);
 }
 
-int repli_guest_refresh_liveness(struct repl *repl, bool *pending, struct base_err *err)
+bool repli_guest_await_liveness(struct repl *repl, uint64_t since_ns)
+{
+    struct repli_guest *g = repl->guest;
+    if (!g || !g->ready || g->checked_ns >= since_ns)
+        return false;
+    if (g->sweep_tries == 0) {
+        /* The first pass over the contacts skips dead members, and the second includes them. */
+        g->sweep_tries = 2 * contact_count(repl);
+        g->sweep_began_ns = repli_now(repl);
+        g->liveness_wanted = true;
+        repli_timer_disarm(repl, &g->timer);
+        go_on(repl);
+    }
+    return true;
+}
+
+int repli_guest_check_contacts(struct repl *repl, bool *is_outdated, struct base_err *err)
 {
     const struct repli_guest *g = repl->guest;
-    guest_touch(repl);
-    /* A busy guest refreshes after LIVENESS_NS, so only an idle or isolated one gets this far. */
-    *pending = repli_now(repl) - g->liveness_ns >= 2 * LIVENESS_NS;
-    if (!*pending || g->attempts < contact_count(repl))
+    /* A busy guest refreshes after LIVENESS_NS, so only an idle or isolated one is outdated. */
+    *is_outdated = repli_now(repl) - g->liveness_ns >= 2 * LIVENESS_NS;
+    if (!*is_outdated)
+        guest_touch(repl);
+    if (!*is_outdated || (g->attempts < contact_count(repl) && g->checked_ns <= g->liveness_ns))
         return BASE_OK;
-    *pending = false;
     return base_err_set(err, BASE_E_UNAVAILABLE,
                         "no node of the cluster responds: check that the nodes are running");
 }
 
-static void guest_look(struct repl *repl)
+/* A member that was reported alive may have been stopped because one that was reported dead is
+ * back. Paxos rounds and counter updates retry by themselves, and need to learn that in time. */
+static void guest_on_undelivered(struct repl *repl, struct base_uuid host_id)
 {
-    if (!repli_is_guest(repl) || !repl->guest->ready)
+    struct repli_guest *g = repl->guest;
+    if (!g || repl->client_requests == 0 || all_live(repl) || !repli_guest_is_alive(repl, host_id) ||
+        repli_now(repl) - g->sweep_began_ns < WAIT_MIN_NS)
         return;
-    repl->guest->liveness_wanted = true;
-    go_on(repl);
+    (void)repli_guest_await_liveness(repl, repli_now(repl));
 }
 
 void repli_guest_behind(struct repl *repl, uint64_t epoch)
@@ -440,7 +506,8 @@ bool repli_guest_is_alive(const struct repl *repl, struct base_uuid host_id)
 
 enum repl_stage repli_guest_stage(const struct repl *repl)
 {
-    return repl->guest->ready ? REPL_MEMBER : REPL_STARTING;
+    const struct repli_guest *g = repl->guest;
+    return g->ready ? REPL_MEMBER : g->has_unknown_dc ? REPL_REFUSED : REPL_STARTING;
 }
 
 const char *repli_guest_stage_text(const struct repl *repl)
@@ -634,5 +701,6 @@ const struct repli_part repli_guest_part = {
     .close = guest_close,
     .heard_epoch = guest_heard_epoch,
     .on_request = guest_touch,
-    .on_unavailable = guest_look,
+    .on_undelivered = guest_on_undelivered,
+    .await_liveness = repli_guest_await_liveness,
 };

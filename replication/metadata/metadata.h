@@ -45,10 +45,16 @@ void repli_join_refuse(struct repl *repl, const char *fmt, ...) BASE_PRINTF(2, 3
 void repli_join_shut_out(struct repl *repl);
 
 void repli_guest_behind(struct repl *repl, uint64_t epoch);
-/* STARTING until ring, schema and liveness are there. */
-/* Fetches the members' liveness again if it is due, and sets *pending while the last report is
- * outdated. Returns UNAVAILABLE if it is outdated and every contact has failed to respond. */
-BASE_MUST int repli_guest_refresh_liveness(struct repl *repl, bool *pending, struct base_err *err);
+/* Returns true while a liveness report that was requested at or after `since_ns` is awaited, and
+ * requests one if necessary. Returns false once it has arrived or every contact has failed, and
+ * always on a member. */
+bool repli_guest_await_liveness(struct repl *repl, uint64_t since_ns);
+/* Sets *is_outdated if the last liveness report is too old to rely on. Returns UNAVAILABLE if it is
+ * outdated and every contact has failed to respond. */
+BASE_MUST int repli_guest_check_contacts(struct repl *repl, bool *is_outdated,
+                                         struct base_err *err);
+/* STARTING until ring, schema and liveness are there; REFUSED while no member is in the configured
+ * data centre. */
 enum repl_stage repli_guest_stage(const struct repl *repl);
 const char *repli_guest_stage_text(const struct repl *repl);
 bool repli_guest_is_alive(const struct repl *repl, struct base_uuid host_id);

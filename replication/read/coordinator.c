@@ -32,6 +32,7 @@
 
 #define AGAIN_NS (UINT64_C(20) * 1000000u)
 #define HEALING_NS (UINT64_C(50) * 1000000u)
+#define LIVENESS_WAIT_NS (UINT64_C(1000) * 1000000u)
 #define ADMIT_BYTES ((size_t)16 << 10)
 
 struct read_state {
@@ -51,7 +52,7 @@ struct read_state {
     size_t choice;            /* the fetches' (read_private.h) */
     struct repli_timer timer; /* waits for an epoch */
     bool waiting;
-    bool looked; /* this page was UNAVAILABLE before */
+    uint64_t unavailable_ns; /* when this page first found too few replicas; 0: it has not */
     bool stepping, again;
     bool has_merged; /* SERIAL: the last round's page was merged, and this is its digest */
     uint8_t merged[REPL_PAGE_DIGEST_LEN];
@@ -282,24 +283,44 @@ static void partition_round(struct read_state *s)
 
 /* Rounds. */
 
+/* Returns true while fresh liveness is awaited for a page that found too few replicas. */
+static bool await_liveness(struct read_state *s)
+{
+    const uint64_t now = repli_now(s->repl);
+    bool pending = false;
+    if (!s->unavailable_ns || now - s->unavailable_ns >= LIVENESS_WAIT_NS ||
+        now + 2 * AGAIN_NS >= s->deadline_ns)
+        return false;
+    REPLI_EACH_PART(s->repl, part, await_liveness)
+    pending |= part->await_liveness(s->repl, s->unavailable_ns);
+    return pending;
+}
+
 static void epoch_waited(struct repl *repl, struct repli_timer *timer)
 {
     struct read_state *s = BASE_CONTAINER(timer, struct read_state, timer);
-    s->waiting = false;
-    if (repli_now(repl) >= s->deadline_ns)
+    s->waiting = await_liveness(s);
+    if (s->waiting)
+        repli_timer_arm_after(repl, timer, AGAIN_NS);
+    else if (repli_now(repl) >= s->deadline_ns)
         page_end(s, BASE_E_STALE);
     else
         round_begin(s);
 }
 
-/* Might the owners be others by now? */
-static bool look_again(struct read_state *s)
+/* Returns true, once for each page, if the round may have failed only because this node's view of
+ * the owners or of their liveness was outdated. A timeout before the deadline means that a
+ * connection broke. */
+static bool retry_unavailable(struct read_state *s, int rc)
 {
-    if (s->looked || (!repli_is_guest(s->repl) && repl_epoch(s->repl) == s->epoch))
+    const bool may_be_outdated =
+        repli_is_guest(s->repl)
+            ? rc == BASE_E_UNAVAILABLE ||
+                  (rc == BASE_E_TIMEOUT && repli_now(s->repl) + 2 * AGAIN_NS < s->deadline_ns)
+            : rc == BASE_E_UNAVAILABLE && repl_epoch(s->repl) != s->epoch;
+    if (s->unavailable_ns || !may_be_outdated)
         return false;
-    s->looked = true;
-    REPLI_EACH_PART(s->repl, part, on_unavailable)
-    part->on_unavailable(s->repl);
+    s->unavailable_ns = repli_now(s->repl);
     return true;
 }
 
@@ -323,15 +344,14 @@ static void round_failed(struct read_state *s, int rc)
         wait_for_healing(s);
         return;
     }
-    if ((rc != BASE_E_STALE && !(rc == BASE_E_UNAVAILABLE && look_again(s))) ||
-        repli_now(repl) >= s->deadline_ns) {
+    if ((rc != BASE_E_STALE && !retry_unavailable(s, rc)) || repli_now(repl) >= s->deadline_ns) {
         page_end(s, rc);
         return;
     }
     repl->stats.stale_epochs += rc == BASE_E_STALE;
     base_trace(repl->ports.log, "read: somebody is beyond epoch %llu: once more",
                (unsigned long long)s->epoch);
-    if (repl_epoch(repl) > s->epoch) {
+    if (!await_liveness(s) && repl_epoch(repl) > s->epoch) {
         round_begin(s);
         return;
     }
@@ -523,7 +543,7 @@ static void page_begin(struct repl *repl, struct repl_read *read)
         is_range(s) ? repl->config.range_timeout_ns : repl->config.read_timeout_ns;
     repl->client_requests++;
     s->busy = true;
-    s->looked = false;
+    s->unavailable_ns = 0;
     s->began_ns = repli_now(repl);
     s->deadline_ns = s->began_ns + (read->timeout_ns ? read->timeout_ns : configured);
     if (!is_clients(read))
@@ -576,7 +596,7 @@ static void reads_on_epoch(struct repl *repl)
 {
     struct read_state *s = repl->reads ? repl->reads->states : NULL;
     while (s) {
-        if (!s->waiting || repl_epoch(repl) <= s->epoch) {
+        if (!s->waiting || repl_epoch(repl) <= s->epoch || await_liveness(s)) {
             s = s->next;
             continue;
         }
