@@ -16,9 +16,11 @@
  *  3. Our mutation is raised above what it overwrites on a majority, so the value that is chosen
  *     later wins (base/row/overwrite/overwrite.h). Ballots never become timestamps.
  *  4. After an ACCEPT of our own mutation nothing is judged anew unless nobody can have accepted
- *     it: whether it will be written is unknown otherwise, and the client is told so. */
+ *     it. If nothing has been chosen since, the same mutation is proposed again. Otherwise whether
+ *     it will be written is unknown, and the client is told so. */
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
@@ -54,6 +56,8 @@ struct repli_proposal {
     struct base_slice ours; /* what we have proposed of our own */
     uint64_t our_ballot;    /* the last one under which we proposed it */
     struct level_write *level_write;
+    /* The ballot under which we first proposed it, and hash_replicas at that time. */
+    uint64_t ours_since, ours_replicas;
     struct repli_timer deadline, again;
     uint64_t started_ns;
     size_t admitted;
@@ -282,6 +286,26 @@ static int make_value(struct repl *repl, struct repli_proposal *p, struct base_s
     return rc;
 }
 
+/* Identifies the set of replicas by their host IDs. Returns 0 if the range is pending. */
+static uint64_t hash_replicas(const struct repli_poll *poll)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; !poll->range->move && i < poll->vote_count; i++)
+        hash += base_checksum(poll->votes[i].host_id.b, sizeof poll->votes[i].host_id.b);
+    return hash;
+}
+
+/* Returns true if the promises show that no value, ours included, has been chosen since we first
+ * proposed ours. A majority would have accepted it, and one of them would report it as accepted or,
+ * in a deep round, as done. That argument needs the same replicas in both rounds. */
+static bool is_nothing_chosen_since(struct repli_proposal *p)
+{
+    uint64_t done;
+    (void)repli_poll_find(&p->poll, &done);
+    return p->deep && p->ours_replicas && p->ours_replicas == hash_replicas(&p->poll) &&
+           p->poll.found < p->ours_since && done < p->ours_since;
+}
+
 /* With a majority's promises; or, not `promised`, with what a majority has shown: conditions that
  * do not hold then are answered, too. False: the round is over. */
 static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
@@ -316,7 +340,12 @@ static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
     } else if (mutation.len) {
         p->own = true;
         p->ours = mutation;
+        p->ours_since = p->poll.ballot;
+        p->ours_replicas = hash_replicas(&p->poll);
         propose(repl, p, mutation);
+    } else if (proposes && promised && is_nothing_chosen_since(p)) { /* our ACCEPT was lost */
+        p->own = true;
+        propose(repl, p, p->ours);
     } else if (promised && p->unsure && !nothing) { /* it may have been written, and written over */
         release(repl, p);
         fail(repl, p, BASE_E_UNKNOWN, "another one came between");
@@ -437,10 +466,12 @@ static void refused(struct repl *repl, struct repli_proposal *p)
                           0;
     p->waits = true;
     if (p->phase == PHASE_ACCEPT && p->own) {
-        p->unsure = repli_poll_count(&p->poll, REPLI_VOTE_AGREED) +
-                        repli_poll_count(&p->poll, REPLI_VOTE_ASKED) +
-                        repli_poll_count(&p->poll, REPLI_VOTE_FAILED) >
-                    0;
+        /* Unanimous rejection rules out only this ACCEPT, not an earlier one. */
+        p->unsure = p->poll.ballot != p->ours_since ||
+                    repli_poll_count(&p->poll, REPLI_VOTE_AGREED) +
+                            repli_poll_count(&p->poll, REPLI_VOTE_ASKED) +
+                            repli_poll_count(&p->poll, REPLI_VOTE_FAILED) >
+                        0;
         p->deep |= p->unsure;
     }
     if (!p->write && !somebody && !p->poll.outdated) {
