@@ -63,6 +63,8 @@ libbase_la_SOURCES = \
 	base/schema/build.c \
 	base/schema/change.c \
 	base/schema/codec.c \
+	base/schema/guardrails.c \
+	base/schema/guardrails.h \
 	base/schema/index_rules.c \
 	base/schema/schema.c \
 	base/schema/schema.h \

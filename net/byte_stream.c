@@ -120,8 +120,8 @@ static int open_tls(struct net_stream_server *server, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     if (gnutls_certificate_allocate_credentials(&server->credentials) != 0 ||
-        gnutls_priority_init(&server->priorities, "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2",
-                             NULL) != 0)
+        gnutls_priority_init(&server->priorities, neti_tls_priorities(&server->config.tls), NULL) !=
+            0)
         return base_err_no_memory(err, "TLS");
     gnutls_certificate_set_retrieve_function3(server->credentials, on_certificate);
     return BASE_OK;

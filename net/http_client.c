@@ -121,7 +121,12 @@ int neti_transfer_tls(CURL *easy, const char *url, const struct net_tls_config *
         code = curl_easy_setopt(easy, CURLOPT_SSLCERT, tls->certificate);
     if (code == CURLE_OK && tls->certificate)
         code = curl_easy_setopt(easy, CURLOPT_SSLKEY, tls->key ? tls->key : tls->certificate);
-    curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    long versions =
+        tls->protocols == NET_TLS_1_3 ? CURL_SSLVERSION_TLSv1_3 : CURL_SSLVERSION_TLSv1_2;
+    if (tls->protocols == NET_TLS_1_2)
+        versions |= CURL_SSLVERSION_MAX_TLSv1_2;
+    if (code == CURLE_OK)
+        code = curl_easy_setopt(easy, CURLOPT_SSLVERSION, versions);
     return code == CURLE_OK ? BASE_OK : BASE_E_NOMEM;
 }
 
@@ -242,6 +247,8 @@ static int set_options(struct net_http_exchange *x)
         snprintf(line, sizeof line, "Content-Type: %s", call->content_type);
         x->headers = curl_slist_append(x->headers, line);
     }
+    if (call->header)
+        x->headers = curl_slist_append(x->headers, call->header);
     x->headers = curl_slist_append(x->headers, "Expect:");
     bool ok = x->headers && curl_easy_setopt(easy, CURLOPT_URL, call->url) == CURLE_OK;
     ok = ok && curl_easy_setopt(easy, CURLOPT_HTTPHEADER, x->headers) == CURLE_OK;

@@ -67,6 +67,8 @@ void net_loop_not_at_end(struct net_loop *loop, struct net_hook *hook);
 
 /* TLS. */
 
+enum net_tls_protocol { NET_TLS_1_2 = 1, NET_TLS_1_3 = 2 };
+
 /* PEM files, read again when they change (looked at for each new connection): no restart for a new
  * certificate. */
 struct net_tls_config {
@@ -76,6 +78,9 @@ struct net_tls_config {
     const char *ca;
     /* a listener's; mutual: a peer without a certificate of this ca is refused */
     bool require_client_auth;
+    /* The versions that a listener or an HTTP client accepts: a mask of enum net_tls_protocol, or 0
+     * for all of them. */
+    unsigned protocols;
 };
 
 /* HTTP server (libmicrohttpd, driven by the loop). */
@@ -179,6 +184,7 @@ struct net_http_call {
     const char *url;
     const char *token; /* sent as "Authorization: Bearer …", or NULL */
     const char *content_type;
+    const char *header;        /* one more header, "Name: value", or NULL */
     struct net_tls_config tls; /* for https */
     struct base_slice body;    /* must live until done */
     uint32_t timeout_ms;

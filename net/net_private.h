@@ -82,6 +82,8 @@ void neti_connection_is(struct neti_connections *all, struct neti_connection *c,
 
 /* tls.c. */
 
+/* Returns the GnuTLS priority string for the accepted versions. */
+const char *neti_tls_priorities(const struct net_tls_config *config);
 /* CONFIG: a file that is not there, is not PEM, or is not of the others. */
 BASE_MUST int neti_tls_open(const struct net_tls_config *config, struct neti_tls **out,
                             struct base_err *err);

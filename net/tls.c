@@ -166,6 +166,13 @@ static void read_again(struct neti_tls *tls)
 
 /* Open, close. */
 
+const char *neti_tls_priorities(const struct net_tls_config *config)
+{
+    return config->protocols == NET_TLS_1_2   ? "NORMAL:-VERS-ALL:+VERS-TLS1.2"
+           : config->protocols == NET_TLS_1_3 ? "NORMAL:-VERS-ALL:+VERS-TLS1.3"
+                                              : "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2";
+}
+
 int neti_tls_open(const struct net_tls_config *config, struct neti_tls **out, struct base_err *err)
 {
     const char *const files[FILES] = {config->certificate,

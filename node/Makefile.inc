@@ -61,6 +61,8 @@ libnode_la_SOURCES = \
 	node/core/registry.c \
 	node/core/resolve.c \
 	node/core/schema.c \
+	node/core/snitch.c \
+	node/core/snitch.h \
 	node/core/timestamp.c \
 	node/core/types.h \
 	node/core/versions.c \

@@ -1,6 +1,6 @@
-/* A guest's contacts: "http://HOST:PORT[,HOST:PORT…][?dc=NAME]", and to which of them a table's definition
- * may connect by itself. Parsed, they are "HOST:PORT,…", behind one "https://" if that is how the
- * nodes speak, and followed by the option if it was given.
+/* A guest's contacts: "http://HOST:PORT[,HOST:PORT…][?dc=NAME]", and to which of them a table's
+ * definition may connect by itself. Parsed, they are "HOST:PORT,…", behind one "https://" if that
+ * is how the nodes speak, and followed by the option if it was given.
  *
  * A database file may come from a stranger: opening it must not make this process talk to hosts of
  * the stranger's choice. So a definition reaches loopback, what this session connected to by

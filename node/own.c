@@ -107,13 +107,7 @@ static int open_store(struct node *node, struct base_err *err)
     const struct nodei_settings *s = &node->settings;
     struct lsm_options options;
     snprintf(path, sizeof path, "%s/store", node->dir);
-    lsm_options_init(&options);
-    options.dir = path;
-    options.fs = node->fs;
-    options.clock = node->clock;
-    options.random = node->random;
-    options.executor = node->executor;
-    options.log = node->log;
+    nodei_store_options_init(node, path, &options);
     options.host_id = node->identity.host_id;
     options.sync = (enum lsm_sync)s->commitlog_sync;
     options.sync_period_ns = s->commitlog_sync_period_ns;
@@ -122,7 +116,6 @@ static int open_store(struct node *node, struct base_err *err)
         options.commitlog_segment_size = 1u << 20;
     options.commitlog_total_size = s->commitlog_total_space;
     options.memtable_size_max = s->memtable_space;
-    options.cache_size_max = s->file_cache_size;
     options.compaction_rate_bytes_s = s->compaction_throughput;
     return lsm_open(&options, &node->store, err);
 }

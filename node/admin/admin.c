@@ -16,6 +16,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/snitch.h"
 
 /* What they share. */
 
@@ -123,8 +124,8 @@ static int run_info(struct nodei_admin *call)
     nodei_admin_u64(call, "resident_bytes", resident_bytes());
     nodei_admin_u64(call, "memtable_bytes", s.memtable_bytes);
     nodei_admin_bool(call, "gossip_active", nodei_is_clustered(node));
-    nodei_admin_str(call, "data_center", node->settings.dc);
-    nodei_admin_str(call, "rack", node->settings.rack);
+    nodei_admin_str(call, "data_center", nodei_snitch_dc(&node->settings));
+    nodei_admin_str(call, "rack", nodei_snitch_rack(&node->settings));
     nodei_admin_u64(call, "schema_epoch", call->schema->epoch);
     nodei_admin_u64(call, "tables", call->schema->table_count);
     nodei_admin_u64(call, "sstables", s.sstable_count);

@@ -13,6 +13,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/snitch.h"
 #include "node/os/os.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
@@ -93,8 +94,8 @@ static int view_alone(struct node *node, struct nodei_view *view)
     view->members[0] = (struct nodei_member){
         .host_id = node->identity.host_id,
         .address = base_slice_str(view->own_address),
-        .dc = base_slice_str(node->settings.dc),
-        .rack = base_slice_str(node->settings.rack),
+        .dc = base_slice_str(nodei_snitch_dc(&node->settings)),
+        .rack = base_slice_str(nodei_snitch_rack(&node->settings)),
         .self = true,
         .version = view->version,
         .info = {.host_id = node->identity.host_id,
@@ -476,13 +477,6 @@ int nodei_admin_ring(struct nodei_admin *call)
 
 /* Describecluster. */
 
-static int find_snitch(void *ctx, const char *name, const char *value)
-{
-    if (strcmp(name, "endpoint_snitch") == 0)
-        snprintf(ctx, 64, "%s", value);
-    return BASE_OK;
-}
-
 /* Addresses of the members at this epoch (of those that are down: whatever they last told). */
 static void put_version(struct nodei_admin *call, const struct nodei_view *view, uint64_t epoch,
                         bool alive)
@@ -568,18 +562,17 @@ int nodei_admin_describecluster(struct nodei_admin *call)
 {
     struct nodei_view view;
     uint64_t live = 0, joining = 0;
-    char snitch[64] = "GossipingPropertyFileSnitch";
     int rc = nodei_view_open(call->node, &view, call->err);
     if (rc != BASE_OK)
         return rc;
-    rc = nodei_settings_each(&call->node->settings, find_snitch, snitch);
     for (size_t i = 0; i < view.member_count; i++) {
         live += view.members[i].info.alive;
         joining += view.members[i].joining;
     }
     base_json_open_object(&call->json);
     nodei_admin_slice(call, "name", cluster_name(call, &view));
-    nodei_admin_str(call, "snitch", snitch);
+    nodei_admin_str(call, "snitch",
+                    nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
     nodei_admin_bool(call, "dynamic_snitch", view.clustered);
     nodei_admin_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
     nodei_admin_u64(call, "epoch", view.epoch);

@@ -20,6 +20,7 @@
 #include "node/cluster/owned.h"
 #include "node/cluster/service.h"
 #include "node/core/core.h"
+#include "node/core/snitch.h"
 #include "node/os/os.h"
 #include "replication/replication.h"
 
@@ -78,8 +79,7 @@ struct inbound {
 static struct base_slice own_dc(const struct node *node)
 {
     if (!node->guest)
-        return node->settings.snitch ? BASE_SLICE_LIT("datacenter1")
-                                     : base_slice_str(node->settings.dc);
+        return base_slice_str(nodei_snitch_dc(&node->settings));
     const char *option = strstr(node->dir, NODEI_CONTACTS_DC);
     return base_slice_str(option ? option + strlen(NODEI_CONTACTS_DC) : "");
 }
@@ -454,6 +454,7 @@ struct net_tls_config nodei_cluster_tls(const struct nodei_settings *s)
         .key = s->internode_key[0] ? s->internode_key : NULL,
         .ca = s->internode_ca[0] ? s->internode_ca : NULL,
         .require_client_auth = s->internode_client_auth,
+        .protocols = (unsigned)s->internode_protocols,
     };
 }
 
@@ -628,7 +629,8 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
     config.cluster_name = base_slice_str(s->cluster_name);
     config.address = base_slice_str(cluster->address);
     config.dc = own_dc(node);
-    config.rack = s->snitch ? BASE_SLICE_LIT("rack1") : base_slice_str(s->rack);
+    config.rack = base_slice_str(nodei_snitch_rack(s));
+    config.forbidden_changes = nodei_settings_forbidden_changes(s);
     config.guest = node->guest;
     config.replace = base_slice_str(s->replace);
     config.num_tokens = (unsigned)s->num_tokens;

@@ -18,6 +18,7 @@
 
 struct base_fs;
 struct base_log;
+struct lsm_options;
 struct lsm_overlay;
 struct lsm_store;
 struct lsm_table;
@@ -99,6 +100,12 @@ struct nodei_settings {
     char logging_levels[512]; /* part=LEVEL,…: base/log.h */
     char otlp_endpoint[1024]; /* URL; empty: none */
     char ignored[8192];       /* of a cassandra.yaml: what has no meaning here; "a, b" */
+    char unenforced[1024];    /* likewise, the options that are logged as warnings */
+    uint64_t drop_keyspace_enabled, drop_truncate_table_enabled;
+    uint64_t client_protocols, internode_protocols; /* masks of enum net_tls_protocol */
+    /* The EC2 snitches (snitch.h): */
+    char ec2_metadata_url[256], dc_suffix[32];
+    uint64_t ec2_metadata_type, ec2_naming_scheme, ec2_token_ttl_s, ec2_timeout_ns;
 };
 void nodei_settings_init(struct nodei_settings *settings); /* the defaults */
 /* CONFIG: an unknown name (the text names the nearest), a value that does not fit (the text says
@@ -106,12 +113,19 @@ void nodei_settings_init(struct nodei_settings *settings); /* the defaults */
 BASE_MUST int nodei_settings_set(struct nodei_settings *settings, const char *name,
                                  const char *value, struct base_err *err);
 BASE_MUST int nodei_settings_know(const char *name, struct base_err *err); /* or CONFIG, as _set */
-/* Cassandra's options that are none of ours (cassandra_yaml.c): has it no meaning here? Is it one
- * that may have one value alone; CONFIG: it has another. */
-bool nodei_cassandra_ignores(const char *name);
-BASE_MUST int nodei_cassandra_guard(const char *name, const char *value, bool *is_guarded,
-                                    struct base_err *err);
-void nodei_cassandra_tell(struct base_log *log, const struct nodei_settings *settings);
+/* Returns true for an option of Cassandra that is not implemented (cassandra_yaml.c). Nested
+ * options have dotted names. */
+bool nodei_is_unimplemented_option(const char *name);
+/* Records such an option in `settings` for the log. `value` is a scalar or one item of a list: ""
+ * for YAML's null, and NULL for an alias. Returns CONFIG if the value asks for a protection that
+ * the node does not provide. */
+BASE_MUST int nodei_check_unimplemented_option(struct nodei_settings *settings, const char *name,
+                                               const char *value, struct base_err *err);
+void nodei_log_unimplemented_options(struct base_log *log, const struct nodei_settings *settings);
+/* Returns true if the option takes a list, which nodei_settings_set expects as "a,b". */
+bool nodei_settings_takes_list(const char *name);
+/* Returns the schema changes that the drop_*_enabled options forbid (base/schema/guardrails.h). */
+unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings);
 /* What follows from other options where it was not set: rpc_address. After the last one was set. */
 void nodei_settings_finish(struct nodei_settings *settings);
 /* Every option of a YAML file. NOTFOUND when there is no file. */
@@ -436,6 +450,10 @@ BASE_MUST int nodei_discard_before_change(const struct nodei_ring_change *change
 BASE_MUST int nodei_discard_after_change(const struct nodei_ring_change *change,
                                          struct base_err *err);
 void nodei_schema_close(struct node *node);
+/* Fills the options that every store of the node has, whether it writes or only reads. `dir` is the
+ * store's directory and is borrowed. */
+void nodei_store_options_init(const struct node *node, const char *dir,
+                              struct lsm_options *options);
 /* What the store needs to know; name_text is caller's storage of 2 * BASE_NAME_LEN_MAX + 2. */
 void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out);
 

@@ -17,7 +17,8 @@ enum nodei_option_kind {
     NODEI_KIND_SIZE,
     NODEI_KIND_RATE,
     NODEI_KIND_DURATION,
-    NODEI_KIND_WORD
+    NODEI_KIND_WORD,
+    NODEI_KIND_SET /* one or more of `words`; the value has a bit for each */
 };
 
 struct nodei_option {

@@ -3,6 +3,7 @@
 #include "lsm/lsm.h"
 #include "node/core/core.h"
 #include "node/core/option.h"
+#include "node/core/snitch.h"
 #include "ring/ring.h"
 
 static const char *const sync_words[] = {
@@ -14,7 +15,22 @@ static const char *const authenticator_words[] = {"AllowAllAuthenticator", "Pass
                                                   "org.apache.cassandra.auth.PasswordAuthenticator",
                                                   NULL};
 static const char *const bool_words[] = {"false", "true", NULL};
-static const char *const snitch_words[] = {"GossipingPropertyFileSnitch", "SimpleSnitch", NULL};
+/* In the order of enum nodei_snitch, without and with the Java package. */
+static const char *const snitch_words[] = {"GossipingPropertyFileSnitch",
+                                           "SimpleSnitch",
+                                           "Ec2Snitch",
+                                           "Ec2MultiRegionSnitch",
+                                           NODEI_SNITCH_PACKAGE "GossipingPropertyFileSnitch",
+                                           NODEI_SNITCH_PACKAGE "SimpleSnitch",
+                                           NODEI_SNITCH_PACKAGE "Ec2Snitch",
+                                           NODEI_SNITCH_PACKAGE "Ec2MultiRegionSnitch",
+                                           NULL};
+static const char *const metadata_type_words[] = {
+    [NODEI_EC2_IMDS_V1] = "v1", [NODEI_EC2_IMDS_V2] = "v2", NULL};
+static const char *const naming_words[] = {
+    [NODEI_EC2_STANDARD] = "standard", [NODEI_EC2_LEGACY] = "legacy", NULL};
+/* In the order of the bits of enum net_tls_protocol. */
+static const char *const protocol_words[] = {"TLSv1.2", "TLSv1.3", NULL};
 static const char *const seed_provider_words[] = {"org.apache.cassandra.locator.SimpleSeedProvider",
                                                   "SimpleSeedProvider", NULL};
 static const char *const compression_words[] = {"none", "dc", "all", NULL};
@@ -45,6 +61,8 @@ const struct nodei_option nodei_options[] = {
      3600 * SECOND, "1800ms", NULL, "of conditional writes"},
     {"cassandra_metric_names", NULL, NODEI_KIND_WORD, FIELD(cassandra_metric_names), 0, 1, "false",
      bool_words, "`true`: `/metrics` has also the names of Prometheus' JMX exporter for Cassandra"},
+    {"client_encryption_options.accepted_protocols", NULL, NODEI_KIND_SET, FIELD(client_protocols),
+     0, 0, "TLSv1.2,TLSv1.3", protocol_words, "The TLS versions that CQL clients may use."},
     {"client_encryption_options.ca", NULL, NODEI_KIND_TEXT, TEXT_FIELD(client_ca), 0, 0, "", NULL,
      "PEM: who signs the certificates of CQL clients"},
     {"client_encryption_options.certificate", NULL, NODEI_KIND_TEXT, TEXT_FIELD(client_certificate),
@@ -87,8 +105,29 @@ const struct nodei_option nodei_options[] = {
      "of additions to counters"},
     {"dc", NULL, NODEI_KIND_TEXT, TEXT_FIELD(dc), 0, 0, "datacenter1", NULL,
      "this node's data centre"},
-    {"endpoint_snitch", NULL, NODEI_KIND_WORD, FIELD(snitch), 0, 1, "GossipingPropertyFileSnitch",
-     snitch_words, "or `SimpleSnitch`"},
+    {"dc_suffix", NULL, NODEI_KIND_TEXT, TEXT_FIELD(dc_suffix), 0, 0, "", NULL,
+     "Appended to the name of the data centre by the EC2 snitches."},
+    {"drop_keyspace_enabled", NULL, NODEI_KIND_WORD, FIELD(drop_keyspace_enabled), 0, 1, "true",
+     bool_words, "`false` makes this node reject DROP KEYSPACE."},
+    {"drop_truncate_table_enabled", NULL, NODEI_KIND_WORD, FIELD(drop_truncate_table_enabled), 0, 1,
+     "true", bool_words, "`false` makes this node reject DROP TABLE and TRUNCATE."},
+    {"ec2_metadata_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(ec2_timeout_ns), 10 * MS,
+     600 * SECOND, "5s", NULL, "Timeout of each request to the instance metadata service."},
+    {"ec2_metadata_token_ttl_seconds", NULL, NODEI_KIND_NUMBER, FIELD(ec2_token_ttl_s), 30, 21600,
+     "21600", NULL, "Lifetime of the IMDSv2 session token."},
+    {"ec2_metadata_type", NULL, NODEI_KIND_WORD, FIELD(ec2_metadata_type), 0, 1, "v2",
+     metadata_type_words,
+     "Version of the instance metadata service: `v2` uses a session token, `v1` does not."},
+    {"ec2_metadata_url", "metadata_url", NODEI_KIND_TEXT, TEXT_FIELD(ec2_metadata_url), 0, 0,
+     "http://169.254.169.254", NULL, "Base URL of the instance metadata service."},
+    {"ec2_naming_scheme", NULL, NODEI_KIND_WORD, FIELD(ec2_naming_scheme), 0, 1, "standard",
+     naming_words,
+     "`standard` names data centre and rack `us-east-1` and `us-east-1a`; `legacy` names them "
+     "`us-east` and `1a`."},
+    {"endpoint_snitch", NULL, NODEI_KIND_WORD, FIELD(snitch), 0, 7, "GossipingPropertyFileSnitch",
+     snitch_words,
+     "Source of the data centre and rack. The default uses `dc` and `rack`; the others are "
+     "`SimpleSnitch`, `Ec2Snitch` and `Ec2MultiRegionSnitch`."},
     {"file_cache_size", NULL, NODEI_KIND_SIZE, FIELD(file_cache_size), 1 * MIB, 16 * TIB, "512MiB",
      NULL,
      "decompressed blocks, index, filters; at most an eighth of the machine's memory; taken only "
@@ -196,6 +235,9 @@ const struct nodei_option nodei_options[] = {
      "SimpleSeedProvider", seed_provider_words, "no other; in YAML as in cassandra.yaml"},
     {"seeds", "seed_provider.parameters.seeds", NODEI_KIND_TEXT, TEXT_FIELD(seeds), 0, 0, "", NULL,
      "HOST:PORT,… where the cluster is asked for (also: `seed_provider.parameters.seeds`)"},
+    {"server_encryption_options.accepted_protocols", NULL, NODEI_KIND_SET,
+     FIELD(internode_protocols), 0, 0, "TLSv1.2,TLSv1.3", protocol_words,
+     "The TLS versions on the storage port and on connections to other nodes."},
     {"server_encryption_options.ca", NULL, NODEI_KIND_TEXT, TEXT_FIELD(internode_ca), 0, 0, "",
      NULL, "PEM: who signs the nodes' certificates"},
     {"server_encryption_options.certificate", NULL, NODEI_KIND_TEXT,

@@ -5,6 +5,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/schema/guardrails.h"
 #include "net/net.h"
 #include "node/core/core.h"
 #include "node/core/option.h"
@@ -94,6 +95,14 @@ static void print_number(const struct nodei_option *o, uint64_t n, char *text, s
     case NODEI_KIND_WORD:
         snprintf(text, size, "%s", o->words[n]);
         break;
+    case NODEI_KIND_SET:
+        text[0] = 0;
+        for (size_t i = 0; o->words[i]; i++) {
+            const size_t len = strlen(text);
+            if (n >> i & 1)
+                snprintf(text + len, size - len, "%s%s", len ? "," : "", o->words[i]);
+        }
+        break;
     case NODEI_KIND_NUMBER:
     case NODEI_KIND_TEXT:
         snprintf(text, size, "%" PRIu64, n);
@@ -128,19 +137,47 @@ static int set_text(struct nodei_settings *settings, const struct nodei_option *
     return BASE_OK;
 }
 
+static int find_word(const struct nodei_option *o, struct base_slice word, uint64_t *index,
+                     struct base_err *err)
+{
+    char all[384] = "";
+    for (*index = 0; o->words[*index]; ++*index) {
+        if (base_slice_equal_nocase(word, base_slice_str(o->words[*index])))
+            return BASE_OK;
+        size_t at = strlen(all);
+        snprintf(all + at, sizeof all - at, "%s%s", at ? ", " : "", o->words[*index]);
+    }
+    return base_err_set(err, BASE_E_CONFIG, "%s: \"%.*s\" is none of: %s", o->name,
+                        BASE_SLICE_ARG(word), all);
+}
+
 static int set_word(struct nodei_settings *settings, const struct nodei_option *o,
                     const char *value, struct base_err *err)
 {
-    char all[256] = "";
-    for (uint64_t i = 0; o->words[i]; i++) {
-        if (strcasecmp(value, o->words[i]) == 0) {
-            number_put(settings, o, i);
-            return BASE_OK;
-        }
-        size_t at = strlen(all);
-        snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", o->words[i]);
-    }
-    return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is none of: %s", o->name, value, all);
+    uint64_t index;
+    int rc = find_word(o, base_slice_str(value), &index, err);
+    if (rc == BASE_OK)
+        number_put(settings, o, index);
+    return rc;
+}
+
+/* Accepts "a,b" and "[a, b]". An empty list is an error. */
+static int set_words(struct nodei_settings *settings, const struct nodei_option *o,
+                     const char *value, struct base_err *err)
+{
+    static const char separators[] = "[], ";
+    uint64_t mask = 0, index;
+    value += strspn(value, separators);
+    do {
+        const struct base_slice word = base_slice(value, strcspn(value, separators));
+        int rc = find_word(o, word, &index, err);
+        if (rc != BASE_OK)
+            return rc;
+        mask |= UINT64_C(1) << index;
+        value += word.len + strspn(value + word.len, separators);
+    } while (*value);
+    number_put(settings, o, mask);
+    return BASE_OK;
 }
 
 static int set_number(struct nodei_settings *settings, const struct nodei_option *o,
@@ -233,6 +270,18 @@ int nodei_settings_know(const char *name, struct base_err *err)
     return find(name) ? BASE_OK : unknown(name, err);
 }
 
+bool nodei_settings_takes_list(const char *name)
+{
+    const struct nodei_option *o = find(name);
+    return o && o->kind == NODEI_KIND_SET;
+}
+
+unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings)
+{
+    return (settings->drop_keyspace_enabled ? 0u : BASE_FORBID_DROP_KEYSPACE) |
+           (settings->drop_truncate_table_enabled ? 0u : BASE_FORBID_DROP_TRUNCATE_TABLE);
+}
+
 int nodei_settings_set(struct nodei_settings *settings, const char *name, const char *value,
                        struct base_err *err)
 {
@@ -246,6 +295,7 @@ int nodei_settings_set(struct nodei_settings *settings, const char *name, const 
         return unknown(name, err);
     int rc = o->kind == NODEI_KIND_TEXT   ? set_text(settings, o, value, err)
              : o->kind == NODEI_KIND_WORD ? set_word(settings, o, value, err)
+             : o->kind == NODEI_KIND_SET  ? set_words(settings, o, value, err)
                                           : set_number(settings, o, value, err);
     if (rc == BASE_OK && strcmp(o->name, "seeds") == 0)
         settings->listens = value[0] != 0;

@@ -17,6 +17,7 @@
 #include "base/fs.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/snitch.h"
 #include "node/os/os.h"
 
 static struct {
@@ -177,9 +178,11 @@ static int start_node(struct node *node, const struct node_config *config,
     int rc =
         nodei_settings_resolve(config, daemon, &node->settings, &node->options_given, NULL, err);
     if (rc == BASE_OK) {
-        nodei_cassandra_tell(config->log, &node->settings);
-        rc = node->life->start(node, daemon, err);
+        nodei_log_unimplemented_options(config->log, &node->settings);
+        rc = nodei_snitch_locate(&node->settings, config->log, err);
     }
+    if (rc == BASE_OK)
+        rc = node->life->start(node, daemon, err);
     if (rc != BASE_OK)
         base_err_wrap(err, rc, "open %s", node->dir);
     pthread_mutex_lock(&registry.mutex);

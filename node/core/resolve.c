@@ -5,6 +5,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/core/option.h"
+#include "node/core/snitch.h"
 #include "node/os/os.h"
 
 /* A COMMIT is one logged batch in a cluster: kept whole on two more nodes. */
@@ -62,6 +63,10 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
     }
     if (sources)
         note_source(sources, settings, "ringlet.yaml");
+    if (rc == BASE_OK && daemon && daemon->config_file)
+        rc = nodei_snitch_load_properties(settings, daemon->config_file, err);
+    if (sources)
+        note_source(sources, settings, "cassandra-rackdc.properties");
     if (rc == BASE_OK && daemon && daemon->config_file)
         rc = nodei_settings_load(settings, daemon->config_file, err);
     if (sources && daemon && daemon->config_file)

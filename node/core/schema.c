@@ -107,6 +107,18 @@ void nodei_schema_close(struct node *node)
 
 /* Tables in the store. */
 
+void nodei_store_options_init(const struct node *node, const char *dir, struct lsm_options *options)
+{
+    lsm_options_init(options);
+    options->dir = dir;
+    options->fs = node->fs;
+    options->clock = node->clock;
+    options->random = node->random;
+    options->executor = node->executor;
+    options->log = node->log;
+    options->cache_size_max = node->settings.file_cache_size;
+}
+
 void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out)
 {
     const struct base_table_options *o = &table->options;

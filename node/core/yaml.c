@@ -41,31 +41,6 @@ static const char *scalar(const struct file *f)
     return strlen(text) == f->event.data.scalar.length ? text : NULL; /* no NUL inside */
 }
 
-/* Past the value that we stand on, whatever it is. */
-static int skip(struct file *f, struct base_err *err)
-{
-    int rc = BASE_OK;
-    for (size_t open = 0;;) {
-        open +=
-            f->event.type == YAML_MAPPING_START_EVENT || f->event.type == YAML_SEQUENCE_START_EVENT;
-        open -= f->event.type == YAML_MAPPING_END_EVENT || f->event.type == YAML_SEQUENCE_END_EVENT;
-        if (open == 0 || (rc = next(f, err)) != BASE_OK)
-            return rc;
-    }
-}
-
-/* Told once, by what stands at the top. */
-static void note_ignored(struct nodei_settings *settings, const char *name)
-{
-    size_t at = strlen(settings->ignored), len = strcspn(name, ".");
-    bool encryption = strstr(name, "_encryption_options.") != NULL;
-    if (encryption)
-        len = strlen(name);
-    if (at + len + 3 < sizeof settings->ignored)
-        snprintf(settings->ignored + at, sizeof settings->ignored - at, "%s%.*s", at ? ", " : "",
-                 (int)len, name);
-}
-
 /* "name:" and "name: null" leave the default. */
 static bool is_null(const struct file *f)
 {
@@ -78,13 +53,33 @@ static int read_scalar(struct file *f, struct nodei_settings *settings, const ch
                        struct base_err *err)
 {
     size_t line = f->event.start_mark.line + 1;
-    bool is_guarded;
+    int rc;
     if (!scalar(f))
         return fail(f, err, "a value holds a NUL");
-    int rc = nodei_cassandra_guard(name, scalar(f), &is_guarded, err);
-    if (rc == BASE_OK && !is_guarded)
+    if (nodei_is_unimplemented_option(name))
+        rc = nodei_check_unimplemented_option(settings, name, is_null(f) ? "" : scalar(f), err);
+    else
         rc = is_null(f) ? nodei_settings_know(name, err)
                         : nodei_settings_set(settings, name, scalar(f), err);
+    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
+}
+
+/* Reads the sequence of an option that takes a list. */
+static int read_list(struct file *f, struct nodei_settings *settings, const char *name,
+                     struct base_err *err)
+{
+    const size_t line = f->event.start_mark.line + 1;
+    char list[256] = "";
+    int rc;
+    while ((rc = next(f, err)) == BASE_OK && f->event.type != YAML_SEQUENCE_END_EVENT) {
+        const size_t len = strlen(list);
+        if (f->event.type != YAML_SCALAR_EVENT || !scalar(f) ||
+            snprintf(list + len, sizeof list - len, "%s,", scalar(f)) >= (int)(sizeof list - len))
+            return fail(f, err, "expected a short list of plain values");
+    }
+    if (rc != BASE_OK)
+        return rc;
+    rc = nodei_settings_set(settings, name, list, err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
 }
 
@@ -100,21 +95,20 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
     int rc = BASE_OK;
     if (depth > DEPTH_MAX)
         return fail(f, err, "too deep");
-    if (nodei_cassandra_ignores(name)) {
-        note_ignored(settings, name);
-        return skip(f, err);
-    }
+    const bool is_unimplemented = nodei_is_unimplemented_option(name);
     switch (f->event.type) {
     case YAML_SCALAR_EVENT:
         return read_scalar(f, settings, name, err);
     case YAML_MAPPING_START_EVENT:
         return read_mapping(f, settings, name, depth + 1, err);
     case YAML_SEQUENCE_START_EVENT:
+        if (nodei_settings_takes_list(name))
+            return read_list(f, settings, name, err);
         for (;;) {
             rc = next(f, err);
             if (rc != BASE_OK || f->event.type == YAML_SEQUENCE_END_EVENT)
                 return rc;
-            if (f->event.type == YAML_SCALAR_EVENT) {
+            if (f->event.type == YAML_SCALAR_EVENT && !is_unimplemented) {
                 char text[256];
                 snprintf(text, sizeof text, "option \"%s\" takes one plain value", name);
                 return fail(f, err, text);
@@ -123,8 +117,9 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
             if (rc != BASE_OK)
                 return rc;
         }
-    default:
-        return fail(f, err, "expected a plain value");
+    default: /* an alias */
+        return is_unimplemented ? nodei_check_unimplemented_option(settings, name, NULL, err)
+                                : fail(f, err, "expected a plain value");
     }
 }
 

@@ -39,7 +39,8 @@ static struct net_stream_server_config server_config(const struct node *node)
         .tls = {.certificate = s->client_encryption ? s->client_certificate : NULL,
                 .key = s->client_key[0] ? s->client_key : NULL,
                 .ca = s->client_ca[0] ? s->client_ca : NULL,
-                .require_client_auth = s->client_auth},
+                .require_client_auth = s->client_auth,
+                .protocols = (unsigned)s->client_protocols},
         .tls_optional = s->client_encryption_optional,
         .accepted = nodei_conn_accept,
     };

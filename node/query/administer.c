@@ -9,6 +9,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/snitch.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 
@@ -47,9 +48,8 @@ int nodei_admin_describe(struct node *node, const struct cql_admin *admin, struc
     struct base_schema *schema = node_schema(node);
     struct cql_context context = nodei_cql_context(node, "", schema);
     context.keyspace = admin->keyspace;
-    const struct cql_describe_facts facts = {
-        .cluster_name = node->settings.cluster_name,
-        .snitch = "org.apache.cassandra.locator.GossipingPropertyFileSnitch"};
+    const struct cql_describe_facts facts = {.cluster_name = node->settings.cluster_name,
+                                             .snitch = nodei_snitch_class(&node->settings)};
     int rc = cql_describe_run(admin->arena, admin->statement, &context, &facts, admin->result, err);
     base_schema_release(schema);
     return rc;

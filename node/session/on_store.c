@@ -21,6 +21,7 @@
 #include "base/row/counter_add.h"
 #include "base/row/mutation.h"
 #include "base/row/transaction.h"
+#include "base/schema/guardrails.h"
 #include "base/schema/schema.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
@@ -606,9 +607,13 @@ static int change_schema(struct node *node, const struct base_change *change, st
 {
     struct base_schema *after;
     pthread_mutex_lock(&node->ddl_mutex);
-    int rc = atomic_load(&node->elsewhere)
-                 ? base_err_set(err, BASE_E_STALE, "the store changed hands")
-                 : base_schema_apply(node->schema, change, &after, err);
+    int rc =
+        atomic_load(&node->elsewhere)
+            ? base_err_set(err, BASE_E_STALE, "the store changed hands")
+            : base_change_check_guardrails(node->schema, change,
+                                           nodei_settings_forbidden_changes(&node->settings), err);
+    if (rc == BASE_OK)
+        rc = base_schema_apply(node->schema, change, &after, err);
     if (rc == BASE_OK) {
         rc = carry_out(node, change, after, err);
         base_schema_release(after);

@@ -147,15 +147,8 @@ static int open_store(struct node *node, struct base_err *err)
     int rc = node_executor_open(&node->executor, err); /* it gets no job, so it starts no thread */
     if (rc != BASE_OK)
         return rc;
-    lsm_options_init(&options);
+    nodei_store_options_init(node, path, &options);
     options.read_only = true;
-    options.dir = path;
-    options.fs = node->fs;
-    options.clock = node->clock;
-    options.random = node->random;
-    options.executor = node->executor;
-    options.log = node->log;
-    options.cache_size_max = node->settings.file_cache_size;
     return lsm_open(&options, &node->store, err);
 }
 

@@ -15,6 +15,7 @@
 #include "lsm/lsm.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/snitch.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 #include "ring/ring.h"
@@ -33,13 +34,12 @@ bool nodei_split_address(struct base_slice address, char host[64], uint16_t *por
 
 struct base_slice nodei_own_dc(const struct node *node)
 {
-    return node->settings.snitch ? BASE_SLICE_LIT("datacenter1")
-                                 : base_slice_str(node->settings.dc);
+    return base_slice_str(nodei_snitch_dc(&node->settings));
 }
 
 struct base_slice nodei_own_rack(const struct node *node)
 {
-    return node->settings.snitch ? BASE_SLICE_LIT("rack1") : base_slice_str(node->settings.rack);
+    return base_slice_str(nodei_snitch_rack(&node->settings));
 }
 
 const char *nodei_cluster_name(struct nodei_fill *fill)

@@ -295,6 +295,7 @@ struct repl_config {
     uint64_t repair_interval_ns;   /* 3 days; 0: never by itself */
     uint64_t repair_bytes_s;       /* compared by that: 16 MiB/s; 0: no limit */
     uint64_t metadata_log_entries; /* the log's last ones, which are kept: 1000; at least 1 */
+    unsigned forbidden_changes;    /* base/schema/guardrails.h; also applies to guests' changes */
     uint64_t clock_warn_ns; /* a clock that is so far from the cluster's is told of: 100 ms */
     uint64_t clock_fail_ns; /* … and one that is further off coordinates no writes; 0: never */
     double dynamic_snitch_badness; /* 1.0: a near replica is passed over when it is this share

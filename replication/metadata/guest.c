@@ -483,8 +483,8 @@ int repli_guest_check_contacts(struct repl *repl, bool *is_outdated, struct base
 static void guest_on_undelivered(struct repl *repl, struct base_uuid host_id)
 {
     struct repli_guest *g = repl->guest;
-    if (!g || repl->client_requests == 0 || all_live(repl) || !repli_guest_is_alive(repl, host_id) ||
-        repli_now(repl) - g->sweep_began_ns < WAIT_MIN_NS)
+    if (!g || repl->client_requests == 0 || all_live(repl) ||
+        !repli_guest_is_alive(repl, host_id) || repli_now(repl) - g->sweep_began_ns < WAIT_MIN_NS)
         return;
     (void)repli_guest_await_liveness(repl, repli_now(repl));
 }

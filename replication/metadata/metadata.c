@@ -9,6 +9,7 @@
 #include "replication/metadata/metadata.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/schema/guardrails.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
@@ -242,8 +243,11 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
     change->state = NULL;
     if (rc == BASE_OK) {
         base_buf_init(&proposal->entry, REPLI_PROPOSAL_SIZE_MAX);
-        rc = prepare_entry(repl, change->change, &proposal->entry, &err);
+        rc = base_change_check_guardrails(repl->schema, change->change,
+                                          repl->config.forbidden_changes, &err);
     }
+    if (rc == BASE_OK)
+        rc = prepare_entry(repl, change->change, &proposal->entry, &err);
     if (rc != BASE_OK) {
         if (proposal)
             proposal_free(proposal);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "lsm/lsm.h"
+#include "net/net.h"
 #include "node/core/core.h"
 
 static struct nodei_settings settings;
@@ -206,7 +207,11 @@ START_TEST(cassandras_own_file)
     ck_assert_ptr_nonnull(strstr(settings.ignored, "row_cache_size, row_cache_save_period, "));
     ck_assert_ptr_nonnull(strstr(settings.ignored, "client_encryption_options.keystore, "));
     ck_assert_ptr_null(strstr(settings.ignored, "num_tokens"));
-    ck_assert_ptr_null(strstr(settings.ignored, "authorizer"));
+    ck_assert_ptr_null(strstr(settings.ignored, " authorizer"));
+    ck_assert_str_eq(
+        settings.unenforced,
+        "disk_failure_policy, commit_failure_policy, auto_snapshot, tombstone_failure_threshold, "
+        "replica_filtering_protection.cached_rows_fail_threshold, materialized_views_enabled");
 }
 END_TEST
 
@@ -224,6 +229,59 @@ START_TEST(what_is_not_here_is_not_ignored)
     ck_assert_int_eq(load("row_cache_sice: 1MiB\n"), BASE_E_CONFIG);
     ck_assert_int_eq(load("num_tokenz:\n"), BASE_E_CONFIG);
     ck_assert_str_eq(settings.ignored, "");
+}
+END_TEST
+
+START_TEST(missing_protections_are_refused)
+{
+    static const char *const refused_lines[] = {
+        "audit_logging_options: {logger: [{class_name: BinAuditLogger}], enabled: yes}",
+        "audit_logging_options.enabled: true",
+        "incremental_backups: true",
+        "allow_filtering_enabled: False",
+        "minimum_replication_factor_fail_threshold: 3",
+        "partition_size_fail_threshold: 100MiB",
+        "write_consistency_levels_disallowed: [ANY]",
+        "table_properties_disallowed:\n  - gc_grace_seconds",
+        "tombstone_failure_threshold: 1000",
+        "disk_failure_policy: die",
+        "startup_checks: {check_data_resurrection: {enabled: true}}",
+        "client_encryption_options: {cipher_suites: [TLS_AES_256_GCM_SHA384]}",
+        "server_encryption_options: {require_endpoint_verification: true}",
+        "server_encryption_options: {protocol: TLSv1.3}",
+        "trickle_fsync: &yes true\ncdc_enabled: *yes",
+    };
+    static const char *const silent_lines[] = {
+        "auto_snapshot: false",
+        "incremental_backups:",
+        "allow_filtering_enabled: on",
+        "tables_fail_threshold: -1\ntables_warn_threshold: 100",
+        "write_consistency_levels_disallowed: []",
+        "startup_checks: {check_data_resurrection: {enabled: false, heartbeat_file: x}}",
+        "role_manager: {class_name: org.apache.cassandra.auth.CassandraRoleManager, parameters: "
+        "{a: b}}",
+        "concurrent_reads: &n 32\nconcurrent_writes: *n",
+    };
+    for (size_t i = 0; i < BASE_COUNT(refused_lines); i++)
+        ck_assert_msg(load(refused_lines[i]) == BASE_E_CONFIG && !strstr(err.text, "no option"),
+                      "%s", refused_lines[i]);
+    for (size_t i = 0; i < BASE_COUNT(silent_lines); i++)
+        ck_assert_msg(load(silent_lines[i]) == 0, "%s: %s", silent_lines[i], err.text);
+    ck_assert_str_eq(settings.unenforced, "");
+    ck_assert_int_eq(load("tombstone_failure_threshold: 500000\ndata_file_directories: [/a, /b]"),
+                     0);
+    ck_assert_str_eq(settings.unenforced, "tombstone_failure_threshold, data_file_directories");
+}
+END_TEST
+
+START_TEST(accepted_protocols_is_a_list)
+{
+    ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: [TLSv1.3]}"), 0);
+    ck_assert_uint_eq(settings.client_protocols, NET_TLS_1_3);
+    ck_assert_uint_eq(settings.internode_protocols, NET_TLS_1_2 | NET_TLS_1_3);
+    ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: []}"), BASE_E_CONFIG);
+    refused("server_encryption_options.accepted_protocols", "TLSv1.2,TLSv1.1",
+            "\"TLSv1.1\" is none of");
 }
 END_TEST
 
@@ -272,6 +330,8 @@ int main(void)
     tcase_add_test(tc, yaml_groups);
     tcase_add_test(tc, cassandras_own_file);
     tcase_add_test(tc, what_is_not_here_is_not_ignored);
+    tcase_add_test(tc, missing_protections_are_refused);
+    tcase_add_test(tc, accepted_protocols_is_a_list);
     tcase_add_test(tc, listen_is_address_and_port);
     tcase_add_test(tc, yaml_errors_name_the_line);
     suite_add_tcase(suite, tc);
