@@ -111,10 +111,18 @@ static bool flag_is_set(struct cluster_world *world, void *ctx)
     return *(bool *)ctx;
 }
 
+static bool has_started(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    return repl_stage(ctx) != REPL_STARTING;
+}
+
 void wt_change(size_t node, struct base_change *change)
 {
     bool done = false;
     struct repl *repl = w.nodes[node].repl;
+    /* wt_settle waits for liveness only, which a node can know before it accepts changes. */
+    ck_assert(cluster_run_until(&w, has_started, repl, 30 * CLUSTER_S));
     change->expected_epoch = repl_epoch(repl);
     struct repl_change c = {.change = change, .done = change_done, .ctx = &done};
     cluster_node_sync_clock(&w.nodes[node]);
