@@ -46,8 +46,7 @@ static void proposal_finish(struct repl *repl, struct repli_proposal *proposal)
     repl->client_requests--;
     proposal_free(proposal);
     change->state = NULL;
-    if (change->outcome.rc != BASE_OK || !change->agreed || repl->closing ||
-        !repli_agreement_begin(repl, change))
+    if (change->outcome.rc != BASE_OK || !change->agreed || !repli_agreement_begin(repl, change))
         change->done(change);
 }
 
@@ -236,11 +235,15 @@ static void proposal_begin(struct repl *repl, struct repli_proposal *proposal,
 
 void repli_change_submit(struct repl *repl, struct repl_change *change)
 {
+    change->epoch = 0;
+    change->state = NULL;
+    if (repli_agreement_refuse(repl, change)) {
+        change->done(change);
+        return;
+    }
     struct repli_proposal *proposal = calloc(1, sizeof *proposal);
     struct base_err err;
     int rc = proposal ? BASE_OK : base_err_no_memory(&err, NULL);
-    change->epoch = 0;
-    change->state = NULL;
     if (rc == BASE_OK) {
         base_buf_init(&proposal->entry, REPLI_PROPOSAL_SIZE_MAX);
         rc = base_change_check_guardrails(repl->schema, change->change,

@@ -288,9 +288,13 @@ struct repli_proposed { /* a META_PROPOSE that came */
 };
 /* Tell the change's client (its outcome is filled) when the other live members have applied our
  * epoch, or a second has passed. False: there is nobody to wait for, and nothing was begun.
+ * A TRUNCATE waits longer, and its outcome becomes TIMEOUT if too few replicas confirm it.
  * (schema_agreement.c) */
 struct repli_agreement;
 bool repli_agreement_begin(struct repl *repl, struct repl_change *change);
+/* Returns true, and sets the outcome to UNAVAILABLE, if the change is a client's TRUNCATE that must
+ * not be proposed because too many replicas of the table are down. */
+bool repli_agreement_refuse(struct repl *repl, struct repl_change *change);
 void repli_agreements_close(struct repl *repl); /* they end now */
 
 struct repli_propose_serve; /* a guest's change that we propose */

@@ -5,25 +5,156 @@
  * Each is asked by an ECHO: it carries our epoch, and a node answers it only once it has reached
  * that (replication/core/calls.c).
  *
+ * TRUNCATE has stricter rules, because a replica that has not applied it still returns the old rows
+ * and acknowledges writes that it will discard (docs/decisions/0006-truncate-by-epoch.md). It
+ * succeeds only if every replica that missed it is down, and those replicas cannot form a quorum.
+ *
  * Invariant: every agreement has a call pending, or ends in the event that sees the last one; calls
  * have timeouts. */
+#include "base/consistency.h"
+#include "base/schema/schema.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
+#include "ring/members.h"
 
 #define WAIT_NS UINT64_C(1000000000)
+
+enum progress {
+    PROGRESS_DOWN,   /* marked down, or no connection could be made */
+    PROGRESS_SILENT, /* considered alive, but has not confirmed the change */
+    PROGRESS_APPLIED,
+};
 
 struct ask {
     struct repli_call call;
     struct repli_agreement *agreement;
+    struct base_uuid host_id;
+    enum progress progress;
+    bool retried;
 };
 struct repli_agreement {
     struct repl *repl;
     struct repl_change *change; /* its outcome is filled */
+    uint64_t deadline_ns;
     size_t pending;
     struct repli_agreement *next;
     size_t count;
     struct ask asks[];
 };
+
+static bool is_truncate(const struct repl_change *change)
+{
+    return change->agreed && change->change->kind == BASE_CHANGE_TABLE_TRUNCATE;
+}
+
+/* Without an agreement, predicts that every live member will apply the change. */
+static enum progress get_progress(const struct repl *repl, const struct repli_agreement *agreement,
+                                  struct base_uuid host_id)
+{
+    if (repli_is_self(repl, host_id))
+        return PROGRESS_APPLIED;
+    bool alive = repl_is_alive(repl, host_id);
+    if (!agreement)
+        return alive ? PROGRESS_APPLIED : PROGRESS_DOWN;
+    for (size_t i = 0; i < agreement->count; i++) {
+        const struct ask *ask = &agreement->asks[i];
+        if (base_uuid_equal(ask->host_id, host_id))
+            return ask->progress == PROGRESS_SILENT && !alive ? PROGRESS_DOWN : ask->progress;
+    }
+    return PROGRESS_DOWN;
+}
+
+/* Returns whether the replicas of the range that missed the change form a quorum in the data centre
+ * of `member`, or in the cluster if the strategy has no data centres. Only the read set counts,
+ * because writes to a moving range must meet their level in that set too. */
+static bool has_stale_quorum(const struct repl *repl, const struct ring_placement *placement,
+                             const struct ring_range *range, const uint8_t *progress,
+                             uint16_t member)
+{
+    const struct ring_member *members = repl->ring->members;
+    const struct base_slice *dc = placement->per_dc ? &members[member].dc : NULL;
+    struct repli_need need;
+    unsigned stale = 0;
+    for (uint16_t i = 0; i < range->read.count; i++) {
+        uint16_t other = range->read.members[i];
+        stale += progress[other] != PROGRESS_APPLIED &&
+                 (!dc || base_slice_equal(members[other].dc, *dc));
+    }
+    return repli_need_of(repl, placement, BASE_CL_QUORUM, true, &need, NULL) != BASE_OK ||
+           (stale > 0 && stale >= repli_required(repl, &need, placement, range, &range->read, dc));
+}
+
+/* Returns a replica that keeps the TRUNCATE from succeeding, or NULL. If there is one, fills in the
+ * replica counts of the change's outcome for its range. */
+static const struct ring_member *find_blocking_replica(struct repl *repl,
+                                                       struct repl_change *change,
+                                                       const struct repli_agreement *agreement)
+{
+    const struct base_table *table =
+        base_schema_table_by_id(repl->schema, change->change->table_id);
+    const struct base_keyspace *keyspace =
+        table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
+    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    uint8_t progress[RING_MEMBERS_MAX];
+    for (size_t i = 0; i < repl->ring->member_count; i++)
+        progress[i] = (uint8_t)get_progress(repl, agreement, repl->ring->members[i].host_id);
+    for (size_t r = 0; placement && r < placement->range_count; r++) {
+        const struct ring_range *range = &placement->ranges[r];
+        const struct ring_member *blocking = NULL;
+        unsigned applied = 0;
+        for (uint16_t i = 0; i < range->write.count; i++) {
+            uint16_t member = range->write.members[i];
+            if (progress[member] == PROGRESS_APPLIED)
+                applied++;
+            else if (progress[member] == PROGRESS_SILENT ||
+                     has_stale_quorum(repl, placement, range, progress, member))
+                blocking = &repl->ring->members[member];
+        }
+        if (blocking) {
+            change->outcome = (struct repl_outcome){.consistency = BASE_CL_ALL,
+                                                    .required = range->write.count,
+                                                    .received = applied,
+                                                    .alive = applied};
+            return blocking;
+        }
+    }
+    return NULL;
+}
+
+bool repli_agreement_refuse(struct repl *repl, struct repl_change *change)
+{
+    if (!is_truncate(change) || change->change->expected_epoch != repl_epoch(repl))
+        return false;
+    const struct ring_member *replica = find_blocking_replica(repl, change, NULL);
+    if (replica)
+        change->outcome.rc = base_err_set(
+            &change->outcome.err, BASE_E_UNAVAILABLE,
+            "Cannot TRUNCATE: too many replicas of the table are down, including %.*s. Nothing was "
+            "truncated; start or remove them and retry",
+            BASE_SLICE_ARG(repli_name(repl, replica->host_id)));
+    return replica != NULL;
+}
+
+/* Turns the outcome of a committed TRUNCATE into a timeout unless enough replicas confirmed it.
+ * `agreement` is NULL if they could not be asked. */
+static void check_truncate(struct repl *repl, struct repl_change *change,
+                           const struct repli_agreement *agreement)
+{
+    struct base_slice name = BASE_SLICE_LIT("other replicas");
+    if (!is_truncate(change))
+        return;
+    if (agreement && !repl->closing) {
+        const struct ring_member *replica = find_blocking_replica(repl, change, agreement);
+        if (!replica)
+            return;
+        name = repli_name(repl, replica->host_id);
+    }
+    change->outcome.rc =
+        base_err_set(&change->outcome.err, BASE_E_TIMEOUT,
+                     "TRUNCATE was not confirmed by %.*s. It has taken effect on the replicas that "
+                     "answered, and the rest will follow; repeat it before writing to the table",
+                     BASE_SLICE_ARG(name));
+}
 
 static void agreement_end(struct repli_agreement *agreement)
 {
@@ -35,16 +166,36 @@ static void agreement_end(struct repli_agreement *agreement)
     *at = agreement->next;
     for (size_t i = 0; i < agreement->count; i++)
         repli_call_cancel(repl, &agreement->asks[i].call);
+    check_truncate(repl, change, agreement);
     free(agreement);
     repl->client_requests--;
     change->done(change);
 }
 
+static void send_echo(struct repl *repl, struct ask *ask, size_t member)
+{
+    repli_call_start(repl, &ask->call, repli_member_peer(repl, member), REPL_LANE_GOSSIP,
+                     REPL_VERB_ECHO, (struct base_slice){0},
+                     ask->agreement->deadline_ns - repli_now(repl));
+}
+
 static void answered(struct repl *repl, struct repli_call *call, int rc,
                      const struct base_message *reply)
 {
-    struct repli_agreement *agreement = BASE_CONTAINER(call, struct ask, call)->agreement;
-    (void)repl, (void)rc, (void)reply; /* who does not answer is not waited for any longer */
+    struct ask *ask = BASE_CONTAINER(call, struct ask, call);
+    struct repli_agreement *agreement = ask->agreement;
+    int member = ring_member_find(repl->ring, ask->host_id);
+    if (rc == BASE_OK) {
+        ask->progress = PROGRESS_APPLIED;
+    } else if (rc == BASE_E_UNAVAILABLE && !reply) {
+        ask->progress = PROGRESS_DOWN;
+    } else if (is_truncate(agreement->change) && !ask->retried && member >= 0 && !repl->closing &&
+               repli_now(repl) < agreement->deadline_ns) {
+        /* The connection may have broken. A second attempt shows whether the member is down. */
+        ask->retried = true;
+        send_echo(repl, ask, (size_t)member);
+        return;
+    }
     BASE_ASSERT(agreement->pending > 0);
     if (--agreement->pending == 0)
         agreement_end(agreement);
@@ -58,14 +209,23 @@ static bool is_asked(const struct repl *repl, size_t member)
 
 bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
 {
-    static const struct base_slice none;
+    if (repl->closing) {
+        check_truncate(repl, change, NULL);
+        return false;
+    }
     size_t count = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
         count += is_asked(repl, i);
     struct repli_agreement *agreement =
         count ? calloc(1, sizeof *agreement + count * sizeof agreement->asks[0]) : NULL;
-    if (!agreement)
+    if (!agreement) {
+        check_truncate(repl, change, count ? NULL : &(struct repli_agreement){0});
         return false;
+    }
+    /* Half of the timeout leaves a guest's contact time to report which replica is missing. */
+    uint64_t timeout_ns =
+        change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns;
+    agreement->deadline_ns = repli_now(repl) + (is_truncate(change) ? timeout_ns / 2 + 1 : WAIT_NS);
     agreement->repl = repl;
     agreement->change = change;
     agreement->pending = agreement->count = count;
@@ -78,8 +238,9 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
         struct ask *ask = &agreement->asks[n++];
         ask->agreement = agreement;
         ask->call.done = answered;
-        repli_call_start(repl, &ask->call, repli_member_peer(repl, i), REPL_LANE_GOSSIP,
-                         REPL_VERB_ECHO, none, WAIT_NS);
+        ask->host_id = repl->ring->members[i].host_id;
+        ask->progress = PROGRESS_SILENT;
+        send_echo(repl, ask, i);
     }
     return true;
 }
