@@ -35,6 +35,8 @@ struct base_message {
     struct base_uuid sender; /* host id; of a guest coordinator: one drawn for its life */
     uint32_t generation;     /* of the sender: counts its starts */
     uint64_t epoch;          /* the sender's: the last entry of the metadata log it has applied */
+    /* The hash of that entry (ring_entry_hash), which identifies the sender's log; 0: not known. */
+    uint32_t entry_hash;
     /* left when it was sent; 0 in a reply. Past it nobody waits any more */
     uint32_t timeout_ms;
     uint64_t trace_id; /* 0: not traced */

@@ -38,6 +38,8 @@ libnode_la_SOURCES = \
 	node/cluster/cluster.h \
 	node/cluster/fence_port.c \
 	node/cluster/fence_port.h \
+	node/cluster/log_history.c \
+	node/cluster/log_history.h \
 	node/cluster/long_work.c \
 	node/cluster/long_work.h \
 	node/cluster/owned.c \
@@ -46,6 +48,8 @@ libnode_la_SOURCES = \
 	node/cluster/read_room.h \
 	node/cluster/replica_ports.c \
 	node/cluster/secrets.c \
+	node/cluster/seeds.c \
+	node/cluster/seeds.h \
 	node/cluster/service.h \
 	node/cluster/state.c \
 	node/contacts.c \

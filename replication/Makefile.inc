@@ -2,6 +2,8 @@
 noinst_LTLIBRARIES += libreplication.la
 libreplication_la_LIBADD =
 libreplication_la_SOURCES = \
+	replication/core/addresses.c \
+	replication/core/addresses.h \
 	replication/core/admission.c \
 	replication/core/calls.c \
 	replication/core/consistency.c \
@@ -31,6 +33,7 @@ libreplication_la_SOURCES = \
 	replication/metadata/acceptor.c \
 	replication/metadata/apply.c \
 	replication/metadata/checkpoint.c \
+	replication/metadata/divergence.c \
 	replication/metadata/entry.c \
 	replication/metadata/form.c \
 	replication/metadata/freshness.c \
@@ -38,10 +41,12 @@ libreplication_la_SOURCES = \
 	replication/metadata/join.c \
 	replication/metadata/join_private.h \
 	replication/metadata/learner.c \
+	replication/metadata/locate.c \
 	replication/metadata/metadata.c \
 	replication/metadata/metadata.h \
 	replication/metadata/metadata_private.h \
 	replication/metadata/proposer.c \
+	replication/metadata/reachability.c \
 	replication/metadata/regroup.c \
 	replication/metadata/schema_agreement.c \
 	replication/metadata/topology.c \

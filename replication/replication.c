@@ -21,6 +21,19 @@
 static const char unknown_text[] =
     "the message holds item %u, which this node does not know: upgrade it";
 
+/* These verbs only say who is where, so nodes whose logs have diverged still exchange them. */
+static bool crosses_divergence(uint8_t verb)
+{
+    return verb == REPL_VERB_META_SEED || verb == REPL_VERB_LOCATE;
+}
+
+/* The epoch of a diverged log says nothing about ours. */
+static void note_epoch(struct repl *repl, struct base_uuid sender, uint64_t epoch)
+{
+    if (!repli_divergence_involves(repl, sender))
+        repli_heard_of_epoch(repl, sender, epoch);
+}
+
 void repl_on_reply(struct repl *repl, const struct base_message *message)
 {
     repli_event_begin(repl);
@@ -32,8 +45,18 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         call = NULL;
     }
-    if (call && (base_uuid_equal(call->to, message->sender) || base_uuid_equal(call->to, nobody))) {
-        repli_heard_of_epoch(repl, message->sender, message->epoch);
+    if (call && !base_uuid_equal(call->to, message->sender) && !base_uuid_equal(call->to, nobody))
+        call = NULL;
+    bool diverged = call && repli_divergence_check(repl, message);
+    if (diverged)
+        call = *repli_call_find(repl, message->id); /* a node that gives up cancels its calls */
+    if (call && diverged && !crosses_divergence(call->verb)) {
+        if (repli_divergence_is_rejection(message))
+            repl_on_undelivered(repl, message->id);
+        else
+            repl_on_unanswered(repl, message->id);
+    } else if (call) {
+        note_epoch(repl, message->sender, message->epoch);
         int rc = BASE_OK;
         if (message->flags & BASE_MESSAGE_FAILED) {
             struct base_slice detail, text;
@@ -48,12 +71,8 @@ void repl_on_undelivered(struct repl *repl, uint64_t id)
 {
     repli_event_begin(repl);
     struct repli_call *call = *repli_call_find(repl, id);
-    if (call) {
-        struct base_uuid to = call->to;
-        repli_call_end(repl, call, BASE_E_UNAVAILABLE, NULL);
-        REPLI_EACH_PART(repl, part, on_undelivered)
-        part->on_undelivered(repl, to);
-    }
+    if (call)
+        repli_call_end_undelivered(repl, call);
     repli_event_end(repl);
 }
 
@@ -84,6 +103,8 @@ static const struct verb {
     [REPL_VERB_META_FETCH] = {&repli_metadata_part, false},
     [REPL_VERB_META_PROPOSE] = {&repli_metadata_part, false},
     [REPL_VERB_META_SEED] = {&repli_join_part, false},
+    [REPL_VERB_LOCATE] = {&repli_locator_part, false},
+    [REPL_VERB_CALL_BACK] = {&repli_reachability_part, false},
     [REPL_VERB_WRITE] = {&repli_writes_part, true},
     [REPL_VERB_WRITE_BATCH] = {&repli_writes_part, true},
     [REPL_VERB_WRITE_IF] = {&repli_writes_part, true},
@@ -109,6 +130,11 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
 {
     uint8_t verb = in->message.verb;
     char text[100];
+    if (repli_divergence_check(repl, &in->message) && !crosses_divergence(verb)) {
+        repli_divergence_reject(repl, in);
+        return;
+    }
+    note_epoch(repl, in->message.sender, in->message.epoch);
     if (in->message.unknown)
         snprintf(text, sizeof text, unknown_text, in->message.unknown);
     else
@@ -192,9 +218,8 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
         *repl->behind_end = in;
         repl->behind_end = &in->next;
         arm_behind(repl);
-        repli_heard_of_epoch(repl, sender, epoch);
+        note_epoch(repl, sender, epoch);
     } else {
-        repli_heard_of_epoch(repl, in->message.sender, in->message.epoch);
         dispatch(repl, in);
     }
     repli_event_end(repl);
@@ -250,23 +275,11 @@ static const struct repli_part behind_part = {.on_epoch = behind_on_epoch};
 
 /* What replication/ does, in the order of opening. */
 static const struct repli_part *const parts[] = {
-    &repli_snitch_part,
-    &repli_gossip_part,
-    &repli_guest_part,
-    &repli_metadata_part,
-    &repli_join_part,
-    &repli_hints_part,
-    &repli_batchlog_part,
-    &repli_view_build_part,
-    &repli_writes_part,
-    &repli_reads_part,
-    &repli_paxos_part,
-    &repli_streaming_part,
-    &repli_old_copy_part,
-    &repli_repairs_part,
-    &repli_heal_part,
-    &behind_part,
-    NULL,
+    &repli_divergence_part, &repli_snitch_part,       &repli_gossip_part,     &repli_guest_part,
+    &repli_metadata_part,   &repli_reachability_part, &repli_join_part,       &repli_locator_part,
+    &repli_hints_part,      &repli_batchlog_part,     &repli_view_build_part, &repli_writes_part,
+    &repli_reads_part,      &repli_paxos_part,        &repli_streaming_part,  &repli_old_copy_part,
+    &repli_repairs_part,    &repli_heal_part,         &behind_part,           NULL,
 };
 
 static int open_parts(struct repl *repl, const struct repl_initial *initial, struct base_err *err)
@@ -350,6 +363,8 @@ void repl_close(struct repl *repl)
     BASE_ASSERT(!repl->timers);
     repli_event_end(repl);
     repli_placements_forget(repl);
+    free(repl->routes);
+    free(repl->resolved_seeds);
     base_schema_release(repl->schema);
     ring_state_release(repl->ring);
     base_arena_fini(&repl->arena);

@@ -63,6 +63,11 @@ BASE_MUST int repl_view_progress_read(struct base_source *source, int64_t now_s,
 BASE_MUST int repl_entry_put(struct base_buf *out, uint64_t epoch, struct base_slice entry);
 BASE_MUST bool repl_entry_get(struct base_reader *in, uint64_t *epoch, struct base_slice *entry);
 
+/* Records `entry`, which led from `before` to the new snapshot `after`, in the history of `after`.
+ * The history is shared once all members support that. Returns NOMEM on failure. */
+BASE_MUST int repl_entry_record(const struct ring_state *before, struct base_slice entry,
+                                struct ring_state *after);
+
 /* Opening. */
 
 void repl_config_init(struct repl_config *config); /* the defaults */
@@ -95,6 +100,15 @@ void repl_on_unanswered(struct repl *repl, uint64_t id);
 /* The store's list of fences has changed. Several changes may be reported by one call. Must not be
  * called before repl_start, which reads the list itself. */
 void repl_on_fences(struct repl *repl);
+
+/* Seeds that are host names. The transport connects to one address of a name, which may be the
+ * wrong one, so the owner resolves the names for as long as repl_needs_seeds returns true. */
+
+/* Returns true while this node is in no cluster or has no contact with some member. */
+bool repl_needs_seeds(const struct repl *repl);
+/* Replaces the addresses (HOST:PORT, copied) that are asked in addition to the configured seeds.
+ * Keeps the previous ones if memory is short. */
+void repl_set_resolved_seeds(struct repl *repl, const struct base_slice *addresses, size_t count);
 
 /* Where we are. */
 

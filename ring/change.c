@@ -54,7 +54,7 @@ static const char *change_fault(const struct ring_change *c)
     unsigned parts = parts_of[c->kind];
     if (ringi_uuid_is_zero(c->host_id))
         return "the host id is zero";
-    if (parts & PLACE && !ringi_address_valid(c->address))
+    if (parts & PLACE && !ring_address_is_valid(c->address))
         return "the address is not HOST:PORT";
     if (parts & PLACE && (!ringi_name_valid(c->dc) || !ringi_name_valid(c->rack)))
         return "the data centre or rack has no name, or an odd one";

@@ -25,6 +25,7 @@ struct ring_owner;
 #define RING_VOTERS_MAX 5    /* acceptors of the metadata log */
 #define RING_NAME_LEN_MAX 63 /* data centre, rack: UTF-8 without control characters, not empty */
 #define RING_CLUSTER_NAME_LEN_MAX 127
+#define RING_HISTORY_MAX 4096
 #define RING_ADDRESS_LEN_MAX 79 /* "[v6]:port" */
 
 enum ring_member_state {
@@ -68,6 +69,13 @@ struct ring_state {
     /* The last epoch at which somebody began or ceased to be read or written. What was planned
      * before it is refused by replicas, and planned again. */
     uint64_t fence;
+    /* The hashes of the last log entries, oldest first; the last one is of entry `epoch`. At most
+     * RING_HISTORY_MAX, none of them 0. */
+    const uint32_t *history;
+    size_t history_count;
+    /* Every member has this very history, and it is part of the encoded snapshot. Otherwise it is
+     * only what this node knows from its own log. */
+    bool history_is_shared;
     int refs; /* atomic */
 };
 
@@ -80,6 +88,27 @@ int ring_member_find(const struct ring_state *state, struct base_uuid host_id);
 /* By host id, HOST:PORT or HOST, as people name it; -1: there is none. */
 int ring_member_named(const struct ring_state *state, const char *name);
 int ring_member_find_address(const struct ring_state *state, struct base_slice address);
+/* Returns true for HOST:PORT in at most RING_ADDRESS_LEN_MAX printable ASCII characters. */
+bool ring_address_is_valid(struct base_slice address);
+/* Writes the address of a member whose real one has been taken by another: HOST_ID.invalid:7000,
+ * which never resolves (RFC 2606). Returns it as a slice of `text`. */
+struct base_slice ring_address_unknown(struct base_uuid host_id,
+                                       char text[RING_ADDRESS_LEN_MAX + 1]);
+bool ring_address_is_unknown(struct base_slice address);
+/* Returns the hash of log entry `epoch`, or 0 if the history does not include it. */
+static inline uint32_t ring_entry_hash(const struct ring_state *state, uint64_t epoch)
+{
+    return epoch <= state->epoch && state->epoch - epoch < state->history_count
+               ? state->history[state->history_count - 1 - (state->epoch - epoch)]
+               : 0;
+}
+/* Returns the hash, never 0, of an encoded log entry. */
+uint32_t ring_hash_entry(struct base_slice entry);
+/* Gives `after`, a new snapshot with a single reference, the history of `before` followed by
+ * `entry`. A new history begins with a new group, and when it becomes `shared`. Returns NOMEM on
+ * failure. */
+BASE_MUST int ring_history_extend(const struct ring_state *before, struct base_slice entry,
+                                  bool shared, struct ring_state *after);
 size_t ring_voter_count(const struct ring_state *state);
 /* What all members speak: the least of their versions; 0: there are none. It never goes down: who
  * speaks less is not let in. */

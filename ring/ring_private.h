@@ -17,7 +17,6 @@ struct ring_state;
 /* May a data centre or rack, a cluster, an address be called so? */
 bool ringi_name_valid(struct base_slice name);
 bool ringi_cluster_name_valid(struct base_slice name);
-bool ringi_address_valid(struct base_slice address);
 /* 1 to RING_TOKENS_MAX, ascending, none twice, none INT64_MIN. */
 bool ringi_tokens_valid(const int64_t *tokens, size_t count);
 bool ringi_uuid_is_zero(struct base_uuid id);

@@ -12,13 +12,15 @@
  *  5. where there are members, at least one is NORMAL and a voter, at most RING_VOTERS_MAX are
  *     voters, all of them NORMAL, and the cluster has its id and name; where there are none, it has
  *     neither. */
+#include "base/checksum.h"
 #include "base/json.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "ring/ring_private.h"
 
 enum {
-    VERSION = 4,
+    VERSION = 5,
+    VERSION_WITHOUT_HISTORY = 4,
     VERSION_WITHOUT_VERSIONS = 3,
     VERSION_WITHOUT_REPAIRS = 2,
     VERSION_WITHOUT_MOVES = 1,
@@ -102,6 +104,47 @@ int ring_member_named(const struct ring_state *state, const char *name)
     return -1;
 }
 
+static const char unknown_suffix[] = ".invalid:7000";
+enum { UUID_TEXT_LEN = 36 };
+
+struct base_slice ring_address_unknown(struct base_uuid host_id,
+                                       char text[RING_ADDRESS_LEN_MAX + 1])
+{
+    base_uuid_print(host_id, text);
+    memcpy(text + UUID_TEXT_LEN, unknown_suffix, sizeof unknown_suffix);
+    return base_slice_str(text);
+}
+
+bool ring_address_is_unknown(struct base_slice address)
+{
+    return address.len == UUID_TEXT_LEN + strlen(unknown_suffix) &&
+           memcmp(address.data + UUID_TEXT_LEN, unknown_suffix, strlen(unknown_suffix)) == 0;
+}
+
+uint32_t ring_hash_entry(struct base_slice entry)
+{
+    uint32_t hash = (uint32_t)base_checksum(entry.data, entry.len);
+    return hash ? hash : 1;
+}
+
+int ring_history_extend(const struct ring_state *before, struct base_slice entry, bool shared,
+                        struct ring_state *after)
+{
+    bool continues = after->epoch == before->epoch + 1 && before->history_is_shared == shared;
+    size_t kept = continues ? before->history_count : 0;
+    kept -= kept == RING_HISTORY_MAX;
+    uint32_t *history = base_arena_alloc(&after->arena, (kept + 1) * sizeof *history);
+    if (!history)
+        return BASE_E_NOMEM;
+    if (kept)
+        memcpy(history, before->history + before->history_count - kept, kept * sizeof *history);
+    history[kept] = ring_hash_entry(entry);
+    after->history = history;
+    after->history_count = kept + 1;
+    after->history_is_shared = shared;
+    return BASE_OK;
+}
+
 size_t ring_voter_count(const struct ring_state *state)
 {
     size_t count = 0;
@@ -157,7 +200,7 @@ bool ringi_cluster_name_valid(struct base_slice name)
 }
 
 /* HOST:PORT; whether the host is one is for the resolver to say. */
-bool ringi_address_valid(struct base_slice address)
+bool ring_address_is_valid(struct base_slice address)
 {
     if (address.len > RING_ADDRESS_LEN_MAX)
         return false;
@@ -200,7 +243,7 @@ const char *ringi_member_fault(const struct ring_member *m)
         return "the time of its repair is none";
     if (m->voter && m->state != RING_MEMBER_NORMAL)
         return "it votes, and has not joined or is leaving";
-    if (!ringi_address_valid(m->address))
+    if (!ring_address_is_valid(m->address))
         return "its address is not HOST:PORT";
     if (!ringi_name_valid(m->dc) || !ringi_name_valid(m->rack))
         return "its data centre or rack has no name, or an odd one";
@@ -399,10 +442,18 @@ static int put_moves(struct base_buf *out, const struct ring_moves *moves)
     return rc;
 }
 
+static int put_history(struct base_buf *out, const struct ring_state *state)
+{
+    int rc = base_buf_put_varint(out, state->history_count);
+    for (size_t i = 0; i < state->history_count && rc == BASE_OK; i++)
+        rc = base_buf_put_le32(out, state->history[i]);
+    return rc;
+}
+
 int ring_state_encode(const struct ring_state *state, struct base_buf *out)
 {
     size_t before = out->len;
-    int rc = base_buf_put_u8(out, VERSION);
+    int rc = base_buf_put_u8(out, state->history_is_shared ? VERSION : VERSION_WITHOUT_HISTORY);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, state->epoch);
     if (rc == BASE_OK)
@@ -419,6 +470,8 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
         rc = base_buf_put_varint(out, state->moves_count);
     for (size_t i = 0; i < state->moves_count && rc == BASE_OK; i++)
         rc = put_moves(out, &state->moves[i]);
+    if (rc == BASE_OK && state->history_is_shared)
+        rc = put_history(out, state);
     if (rc != BASE_OK)
         out->len = before;
     return rc;
@@ -600,6 +653,24 @@ static int get_all_moves(struct base_reader *in, struct ring_state *state, struc
                : base_err_set(err, rc, "ring: what is on its way: %s", base_err_words(rc));
 }
 
+static int get_history(struct base_reader *in, struct ring_state *state, struct base_err *err)
+{
+    uint64_t count;
+    if (!base_get_varint(in, &count) || count == 0 || count > RING_HISTORY_MAX ||
+        count > state->epoch)
+        return base_err_set(err, BASE_E_CORRUPT, "ring: the history has an invalid length");
+    uint32_t *history = base_arena_alloc(&state->arena, (size_t)count * sizeof *history);
+    if (!history)
+        return base_err_no_memory(err, "ring");
+    for (size_t i = 0; i < count; i++)
+        if (!base_get_u32le(in, &history[i]) || history[i] == 0)
+            return base_err_set(err, BASE_E_CORRUPT, "ring: the history is malformed");
+    state->history = history;
+    state->history_count = (size_t)count;
+    state->history_is_shared = true;
+    return BASE_OK;
+}
+
 int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct base_err *err)
 {
     struct base_reader in = base_reader(bytes);
@@ -626,6 +697,8 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
     rc = get_members(&in, version, state, err);
     if (rc == BASE_OK && version != VERSION_WITHOUT_MOVES)
         rc = get_all_moves(&in, state, err);
+    if (rc == BASE_OK && version > VERSION_WITHOUT_HISTORY)
+        rc = get_history(&in, state, err);
     if (rc != BASE_OK)
         goto out;
     rc = name.len ? base_arena_copy(&state->arena, name, &state->cluster_name) : BASE_OK;

@@ -50,6 +50,13 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                       "outdated files were moved to store/set_aside",
                                       "Delete that directory when the node has been rebuilt and no "
                                       "rows are missing."},
+    [BASE_DEGRADED_DIVERGED] = {"diverged", BASE_E_STOPPED,
+                                "the metadata log differs from another member's",
+                                "Start the other members; the node in the minority then stops and "
+                                "logs how to replace it."},
+    [BASE_DEGRADED_UNREACHABLE] =
+        {"unreachable", BASE_OK, "a member cannot connect to the node, so it takes over no ranges",
+         "Check the node's certificate, broadcast_address and firewall."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

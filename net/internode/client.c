@@ -20,6 +20,7 @@
 
 #define GATHER_NS 500000u
 #define GREET_AGAIN_NS 250000000u
+#define DNS_CACHE_S 2L /* a name follows its node to a new address */
 
 enum { ERROR_TEXT_MAX = 300 };
 
@@ -146,6 +147,7 @@ int neti_peer_options(struct neti_transfer *transfer, struct neti_peer *peer, co
     ok = ok && neti_transfer_tls(easy, url, &config->tls) == BASE_OK;
     curl_easy_setopt(easy, CURLOPT_POST, 1L);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, message);
+    curl_easy_setopt(easy, CURLOPT_DNS_CACHE_TIMEOUT, DNS_CACHE_S);
     curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS,
                      (long)(config->connect_timeout_ns / 1000000u));
     return ok ? BASE_OK : BASE_E_NOMEM;
@@ -163,6 +165,7 @@ static void hello_failed(struct neti_peer *peer, const struct base_err *err)
     base_logf(peer->internode->config.log, peer->failed ? BASE_LOG_DEBUG : BASE_LOG_WARN,
               "internode: %s: %s", peer->address, err->text);
     peer->failed = true;
+    snprintf(peer->failure, sizeof peer->failure, "%.399s", err->text);
     if (peer->internode->config.on_hello_failed)
         peer->internode->config.on_hello_failed(peer->internode->config.ctx, peer->address, err);
     neti_hello_forget(&peer->hello);
@@ -192,6 +195,7 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     long status = 0;
     int rc;
     curl_easy_getinfo(transfer->easy, CURLINFO_RESPONSE_CODE, &status);
+    peer->rejected = code == CURLE_OK && (status == 401 || status == 403);
     if (code != CURLE_OK)
         rc = base_err_set(
             &err, code == CURLE_PEER_FAILED_VERIFICATION ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
@@ -261,8 +265,10 @@ static void say_hello(struct neti_peer *peer)
     if (rc != BASE_OK)
         base_err_set(&err, rc, "%s", base_err_words(rc));
 out:
-    if (rc != BASE_OK)
+    if (rc != BASE_OK) {
+        peer->rejected = false;
         hello_failed(peer, &err);
+    }
 }
 
 /* Flushing. */
@@ -556,6 +562,18 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
     neti_queue_append(&lane->queue, q);
     neti_peer_pending(peer);
     return BASE_OK;
+}
+
+int net_internode_get_error(struct net_internode *internode, struct base_slice address,
+                            struct base_err *err)
+{
+    const struct neti_peer *peer = *bucket_of(internode, address);
+    while (peer && !base_slice_equal(base_slice_str(peer->address), address))
+        peer = peer->next_in_bucket;
+    if (!peer || !peer->failed)
+        return BASE_OK;
+    return base_err_set(err, peer->rejected ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE, "%s",
+                        peer->failure);
 }
 
 int net_internode_each_peer(const struct net_internode *internode,

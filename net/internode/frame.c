@@ -16,7 +16,7 @@
 
 #define FLAGS_ALL (BASE_MESSAGE_REPLY | BASE_MESSAGE_FAILED | BASE_MESSAGE_ONE_WAY)
 
-enum { ITEM_TIMES = 1, ITEM_MUST = 0x80, TIMES_LEN = 16 };
+enum { ITEM_TIMES = 1, ITEM_ENTRY_HASH = 2, ITEM_MUST = 0x80, TIMES_LEN = 16, ENTRY_HASH_LEN = 4 };
 
 static uint64_t checksum(const uint8_t *header, size_t len)
 {
@@ -42,6 +42,8 @@ static bool get_items(struct base_slice items, struct base_message *out)
         if (number == ITEM_TIMES && len >= TIMES_LEN) {
             out->heard_us = (int64_t)base_get_le64(bytes.data);
             out->sent_us = (int64_t)base_get_le64(bytes.data + 8);
+        } else if (number == ITEM_ENTRY_HASH && len >= ENTRY_HASH_LEN) {
+            out->entry_hash = base_get_le32(bytes.data);
         } else if (number >= ITEM_MUST) {
             out->unknown = number;
         }
@@ -53,7 +55,9 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
 {
     BASE_ASSERT((message->flags & ~FLAGS_ALL) == 0);
     BASE_ASSERT(message->body.len <= UINT32_MAX);
-    size_t items = tells_time(message) ? 2 + TIMES_LEN : 0, len = items + message->body.len;
+    size_t times = tells_time(message) ? 2 + TIMES_LEN : 0,
+           items = times + (message->entry_hash ? 2 + ENTRY_HASH_LEN : 0),
+           len = items + message->body.len;
     int rc = base_buf_reserve(out, NETI_FRAME_HEADER + len);
     if (rc != BASE_OK)
         return rc;
@@ -69,12 +73,18 @@ int net_frame_put(const struct base_message *message, struct base_buf *out)
     base_put_le32(p + 36, message->timeout_ms);
     base_put_le64(p + 40, message->epoch);
     base_put_le64(p + 48, message->trace_id);
-    if (items) {
+    if (times) {
         uint8_t *item = p + NETI_FRAME_HEADER;
         item[0] = ITEM_TIMES;
         item[1] = TIMES_LEN;
         base_put_le64(item + 2, (uint64_t)message->heard_us);
         base_put_le64(item + 10, (uint64_t)message->sent_us);
+    }
+    if (message->entry_hash) {
+        uint8_t *item = p + NETI_FRAME_HEADER + times;
+        item[0] = ITEM_ENTRY_HASH;
+        item[1] = ENTRY_HASH_LEN;
+        base_put_le32(item + 2, message->entry_hash);
     }
     if (message->body.len)
         memcpy(p + NETI_FRAME_HEADER + items, message->body.data, message->body.len);

@@ -101,6 +101,10 @@ void net_internode_close(struct net_internode *internode);
 BASE_MUST int net_internode_send(struct net_internode *internode, struct base_slice address,
                                  struct base_uuid to, int lane, bool compress,
                                  const struct base_message *message);
+/* Returns why the last hello to HOST:PORT failed, with its text in `err`: UNAUTHORIZED if the peer
+ * rejected it, UNAVAILABLE for any other cause. Returns OK if it succeeded or none was sent. */
+BASE_MUST int net_internode_get_error(struct net_internode *internode, struct base_slice address,
+                                      struct base_err *err);
 /* gives `in` back */
 void net_internode_reply(struct net_internode *internode, struct net_inbound *in,
                          const struct base_message *reply);

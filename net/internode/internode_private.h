@@ -204,7 +204,9 @@ struct neti_peer {
     char host[64];
     uint16_t port;
     bool compress;
-    bool failed; /* the last hello: it is logged once */
+    bool failed;   /* the last hello: it is logged once */
+    bool rejected; /* the peer answered it with 401 or 403 */
+    char failure[400];
     struct neti_session *session;
     uint64_t greeted_ns; /* when it began */
     bool wants_other;    /* a message was for another host id than the session's */

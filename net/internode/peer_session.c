@@ -402,6 +402,12 @@ static int check_hello(const struct net_internode_config *config, bool certified
     if (rc != BASE_OK)
         return rc;
     struct base_slice cluster = base_slice(request.data + HELLO_HEAD, request.data[56]);
+    /* The token admits this user's clients. A hello that names a cluster is a node's. */
+    if (cluster.len && credential->kind != NETI_KIND_SECRET && config->secrets &&
+        config->secrets->len[0])
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "hello: a node needs the cluster secret: start it with the members' "
+                            "cluster_secret_file");
     if (cluster.len &&
         !base_slice_equal(cluster, base_slice_str(config->cluster_name))) { /* a guest names none */
         char shown[CLUSTER_NAME_LEN_MAX + 1];

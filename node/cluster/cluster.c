@@ -17,7 +17,9 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/fence_port.h"
+#include "node/cluster/log_history.h"
 #include "node/cluster/owned.h"
+#include "node/cluster/seeds.h"
 #include "node/cluster/service.h"
 #include "node/core/core.h"
 #include "node/core/snitch.h"
@@ -211,6 +213,12 @@ static void on_hello_failed(void *ctx, const char *address, const struct base_er
     pthread_mutex_unlock(&cluster->mutex);
 }
 
+static int get_connect_error(void *ctx, struct base_slice address, struct base_err *err)
+{
+    struct nodei_cluster *cluster = ctx;
+    return net_internode_get_error(cluster->internode, address, err);
+}
+
 /* Services. */
 
 static void look_services(struct nodei_cluster *cluster)
@@ -354,6 +362,7 @@ static void *run_loop(void *ctx)
     look_services(cluster);
     publish_stage(cluster);
     nodei_secrets_watch(cluster);
+    nodei_seeds_watch(cluster);
     if (!cluster->node->guest)
         on_load(&cluster->load_timer);
     if (!cluster->node->guest && cluster->node->settings.scrubber_interval_ns)
@@ -583,6 +592,8 @@ static int load_initial(struct node *node, struct repl_initial *initial, struct 
 {
     *initial = (struct repl_initial){.schema = node_schema(node)};
     int rc = node->guest ? BASE_OK : nodei_ring_load(node, &initial->ring, err);
+    if (rc == BASE_OK && initial->ring)
+        rc = nodei_log_history_load(node->catalog, initial->ring, err);
     if (rc == BASE_OK && !initial->ring) {
         /* in no cluster yet: its log may have the schema of an embedded node */
         struct ring_state *none = ring_state_new();
@@ -668,6 +679,7 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
         .list_fences = node->guest ? NULL : list_fences,
         .salvage = salvage_table,
         .changed = on_changed,
+        .get_connect_error = get_connect_error,
         .repaired = on_repaired,
         .view_built = on_view_built,
         .report_degraded = report_degraded,
@@ -678,6 +690,8 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
                          node->log);
     if (rc == BASE_OK)
         rc = repl_open(&config, &ports, &initial, &cluster->repl, err);
+    if (rc == BASE_OK && !node->guest)
+        rc = nodei_seeds_open(cluster, list, config.seed_count, err);
     if (initial.schema)
         base_schema_release(initial.schema);
     if (initial.ring)
@@ -749,6 +763,7 @@ static void close_parts(struct nodei_cluster *cluster)
     NODEI_EACH_SERVICE(cluster, service, closed)
     service->closed(cluster);
     nodei_secrets_close(cluster);
+    nodei_seeds_close(cluster);
     net_internode_close(cluster->internode);
     net_http_server_close(cluster->server);
     net_loop_disarm(cluster->loop, &cluster->alarm_timer);

@@ -24,6 +24,7 @@ struct nodei_auth;
 struct nodei_daemon;
 struct nodei_loop_read;
 struct nodei_native;
+struct nodei_seeds;
 struct nodei_settings;
 struct nodei_stage_stats;
 struct nodei_system_keyspaces;
@@ -171,7 +172,8 @@ struct nodei_cluster {
     bool announced;
     char token[NET_TOKEN_LEN + 1];
     struct nodei_secrets secrets;
-    _Atomic int stage; /* enum repl_stage, for other threads */
+    struct nodei_seeds *seeds; /* NULL on a coordinator-only node */
+    _Atomic int stage;         /* enum repl_stage, for other threads */
     pthread_mutex_t mutex;
     pthread_cond_t changed; /* of stage; and of calls that wait */
     uint64_t close_deadline_ns;

@@ -7,7 +7,8 @@
  *  2. Where the command changes something, who asks has shown that he may: a member shows the
  *     cluster's secret in his place.
  *  3. Nothing waits but the client: all is on the loop. At most FORWARDS_MAX are under way, and who
- *     is down is not asked. */
+ *     is down is not asked.
+ *  4. The request names the member by ?host_id=, and any other node at its address refuses it. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -62,14 +63,16 @@ static void call_done(struct net_http_call *call)
 }
 
 /* The command's URL there; arguments have come decoded. */
-static int put_url(struct forward *f, struct base_slice address, const char *command)
+static int put_url(struct forward *f, const struct ring_member *member, const char *command)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
     const struct nodei_settings *settings = &f->owner->cluster->node->settings;
     struct base_slice args = net_http_param(f->request, "args");
-    int rc = base_buf_printf(&f->url, "http%s://%.*s/api/v1/%s%s",
-                             settings->internode_encryption ? "s" : "", BASE_SLICE_ARG(address),
-                             command, args.len ? "?args=" : "");
+    char host_id[37];
+    base_uuid_print(member->host_id, host_id);
+    int rc = base_buf_printf(
+        &f->url, "http%s://%.*s/api/v1/%s?host_id=%s%s", settings->internode_encryption ? "s" : "",
+        BASE_SLICE_ARG(member->address), command, host_id, args.len ? "&args=" : "");
     for (size_t i = 0; i < args.len && rc == BASE_OK; i++)
         rc = args.data[i] && strchr(plain, args.data[i])
                  ? base_buf_put_u8(&f->url, args.data[i])
@@ -94,7 +97,7 @@ static int put_token(struct forward *f, const char *address, struct base_err *er
 }
 
 static int start(struct nodei_forwards *forwards, struct net_http_request *request,
-                 struct base_slice address, const char *command, struct base_err *err)
+                 const struct ring_member *member, const char *command, struct base_err *err)
 {
     bool post = base_slice_equal(net_http_method(request), BASE_SLICE_LIT("POST"));
     char text[RING_ADDRESS_LEN_MAX + 1];
@@ -118,8 +121,8 @@ static int start(struct nodei_forwards *forwards, struct net_http_request *reque
     forwards->count++;
     base_buf_init(&f->url, URL_SIZE_MAX);
     base_buf_init(&f->call.answer, ANSWER_SIZE_MAX);
-    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(address));
-    rc = put_url(f, address, command);
+    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(member->address));
+    rc = put_url(f, member, command);
     if (rc != BASE_OK)
         base_err_set(err, rc, "the arguments are too long");
     if (rc == BASE_OK && post)
@@ -164,20 +167,35 @@ static int find_member(struct nodei_forwards *forwards, struct base_slice name, 
                                      text, forwards->cluster->address);
 }
 
+static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_http_request *request)
+{
+    struct base_slice wanted = net_http_param(request, "host_id");
+    struct base_uuid host_id;
+    return wanted.len && !(base_uuid_parse(wanted, &host_id) &&
+                           base_uuid_equal(host_id, cluster->node->identity.host_id));
+}
+
 bool nodei_forward(struct nodei_forwards *forwards, struct net_http_request *request,
                    const char *command)
 {
     struct base_slice name = net_http_param(request, "node");
     struct base_err err = {0};
     int member;
+    if (is_for_other_host(forwards->cluster, request)) {
+        base_err_set(&err, BASE_E_UNAVAILABLE,
+                     "the member is no longer at %s; try again when status shows its new address",
+                     forwards->cluster->address);
+        net_http_respond_error(request, &err);
+        return true;
+    }
     if (!name.len)
         return false;
     int rc = find_member(forwards, name, &member, &err);
     if (rc == BASE_OK && member < 0)
         return false;
     if (rc == BASE_OK)
-        rc = start(forwards, request, repl_ring(forwards->cluster->repl)->members[member].address,
-                   command, &err);
+        rc = start(forwards, request, &repl_ring(forwards->cluster->repl)->members[member], command,
+                   &err);
     if (rc != BASE_OK)
         net_http_respond_error(request, &err);
     return true;

@@ -272,6 +272,33 @@ static struct nodei_member_seen *member_seen(struct nodei_native_events *e,
     return &wider[e->member_count++];
 }
 
+static bool is_same_endpoint(const struct repl_native *a, const struct repl_native *b)
+{
+    return a->address_len == b->address_len && a->port == b->port &&
+           memcmp(a->address, b->address, a->address_len) == 0;
+}
+
+/* Returns true if a live member, which may be this node, serves clients at `endpoint`. */
+static bool is_served(const struct repl *repl, const struct repl_native *endpoint)
+{
+    for (size_t i = 0; i < repl_ring(repl)->member_count; i++) {
+        struct repl_peer_info info;
+        repl_peer_get(repl, i, &info);
+        if (info.alive && is_same_endpoint(&info.native, endpoint))
+            return true;
+    }
+    return false;
+}
+
+/* Drivers know a node by its address. An event about one that another member has taken would make
+ * them drop that member. */
+static void push_departure(struct nodei_native *native, enum cql_event_kind kind,
+                           const char *change, const struct repl_native *endpoint)
+{
+    if (!is_served(native->node->cluster->repl, endpoint))
+        push_node(native, kind, change, endpoint);
+}
+
 static void look_at_member(struct nodei_native *native, const struct ring_member *member,
                            const struct repl_peer_info *info)
 {
@@ -281,8 +308,15 @@ static void look_at_member(struct nodei_native *native, const struct ring_member
     if (!m)
         return;
     m->present = true;
-    if (m->up && !up)
+    if (m->up && !up && info->alive)
         push_node(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
+    else if (m->up && !up)
+        push_departure(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
+    if (m->native.address_len && info->native.address_len &&
+        !is_same_endpoint(&m->native, &info->native)) {
+        push_departure(native, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", &m->native);
+        m->known = m->up = false;
+    }
     if (info->native.address_len)
         m->native = info->native;
     if (!e->primed)
@@ -312,7 +346,7 @@ static void look_at_members(struct nodei_native *native)
     for (size_t i = e->member_count; i-- > 0;) {
         if (e->members[i].present)
             continue;
-        push_node(native, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", &e->members[i].native);
+        push_departure(native, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", &e->members[i].native);
         e->members[i] = e->members[--e->member_count];
     }
 }

@@ -129,7 +129,8 @@ static void put_own_addresses(struct nodei_fill *fill, int self)
     uint16_t port;
     nodei_fill_inet(fill, "listen_address", numeric(s->listen_address));
     nodei_fill_int(fill, "listen_port", (int32_t)s->storage_port);
-    if (self >= 0 && nodei_split_address(fill->ring->members[self].address, host, &port)) {
+    if (self >= 0 &&
+        nodei_split_address(base_slice_str(nodei_cluster_address(node)), host, &port)) {
         nodei_fill_inet(fill, "broadcast_address", numeric(host));
         nodei_fill_int(fill, "broadcast_port", port);
         nodei_fill_int(fill, "listen_port", port);
@@ -200,6 +201,8 @@ static bool get_peer(const struct nodei_fill *fill, size_t at, struct peer *peer
         !nodei_split_address(peer->member->address, peer->host, &peer->port))
         return false;
     repl_peer_get(fill->repl, at, &peer->info);
+    if (!peer->info.alive && ring_address_is_unknown(peer->member->address))
+        return false; /* its last address leads to another member */
     if (!peer->info.alive && !peer->info.native.address_len)
         (void)nodei_natives_find(fill->node->cluster, peer->member->host_id, &peer->info.native);
     native_text(&peer->info.native, peer->native);
@@ -247,7 +250,8 @@ static bool is_first_at_address(const struct nodei_fill *fill, size_t at, const 
     char other[64];
     uint16_t port;
     int self = self_index(fill);
-    if (self >= 0 && nodei_split_address(fill->ring->members[self].address, other, &port) &&
+    if (self >= 0 &&
+        nodei_split_address(base_slice_str(nodei_cluster_address(fill->node)), other, &port) &&
         strcmp(host, other) == 0)
         return false;
     for (size_t i = 0; i < at; i++) {

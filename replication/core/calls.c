@@ -8,7 +8,9 @@
  *     deadline passes.
  *  4. schema->epoch == ring->epoch, always. */
 #include "base/clock.h"
+#include "replication/core/addresses.h"
 #include "replication/core/core.h"
+#include "replication/core/part.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -45,10 +47,21 @@ void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
     repl_witness_set(repl, witness);
 }
 
+void repli_call_end_undelivered(struct repl *repl, struct repli_call *call)
+{
+    struct base_uuid to = call->to;
+    repli_call_end(repl, call, BASE_E_UNAVAILABLE, NULL);
+    REPLI_EACH_PART(repl, part, on_undelivered)
+    part->on_undelivered(repl, to);
+}
+
 static void call_timed_out(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_call *call = BASE_CONTAINER(timer, struct repli_call, timer);
-    repli_call_end(repl, call, call->early_rc ? call->early_rc : BASE_E_TIMEOUT, NULL);
+    if (call->early_rc == BASE_E_UNAVAILABLE)
+        repli_call_end_undelivered(repl, call);
+    else
+        repli_call_end(repl, call, call->early_rc ? call->early_rc : BASE_E_TIMEOUT, NULL);
 }
 
 static struct base_message new_message(struct repl *repl, enum repl_verb verb, uint64_t id,
@@ -60,6 +73,7 @@ static struct base_message new_message(struct repl *repl, enum repl_verb verb, u
         .sender = repl->config.host_id,
         .generation = repl->config.generation,
         .epoch = repl_epoch(repl),
+        .entry_hash = ring_entry_hash(repl->ring, repl_epoch(repl)),
         .body = body,
     };
 }
@@ -68,6 +82,17 @@ static uint32_t timeout_ms(uint64_t ns)
 {
     uint64_t ms = (ns + 999999) / 1000000;
     return ms == 0 ? 1 : ms > UINT32_MAX ? UINT32_MAX : (uint32_t)ms;
+}
+
+static int send_message(struct repl *repl, struct repli_peer to, enum repl_lane lane,
+                        const struct base_message *message)
+{
+    const struct repli_route *route = repl->route_count ? repli_route_find(repl, to.host_id) : NULL;
+    struct base_slice address = route ? base_slice_str(route->address) : to.address;
+    if (ring_address_is_unknown(address))
+        return BASE_E_UNAVAILABLE;
+    return repl->ports.transport->ops->send(repl->ports.transport, address, to.host_id, lane,
+                                            message);
 }
 
 void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_peer to,
@@ -94,8 +119,7 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     struct base_message message = new_message(repl, verb, call->id, body);
     message.shared = call->bytes;
     message.timeout_ms = timeout_ms(timeout_ns);
-    int rc = repl->ports.transport->ops->send(repl->ports.transport, to.address, to.host_id, lane,
-                                              &message);
+    int rc = send_message(repl, to, lane, &message);
     repl->stats.messages_sent++;
     call->timer.fired = call_timed_out;
     call->early_rc = rc;
@@ -115,8 +139,7 @@ void repli_tell(struct repl *repl, struct repli_peer to, enum repl_lane lane, en
     message.flags = BASE_MESSAGE_ONE_WAY;
     message.timeout_ms = timeout_ms(repl->config.write_timeout_ns);
     repl->stats.messages_sent++;
-    if (repl->ports.transport->ops->send(repl->ports.transport, to.address, to.host_id, lane,
-                                         &message) != BASE_OK)
+    if (send_message(repl, to, lane, &message) != BASE_OK)
         return; /* nobody waits for it, and nothing depends on it */
 }
 

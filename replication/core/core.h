@@ -17,16 +17,20 @@
 struct repl;
 struct repli_batchlog;
 struct repli_fence;
+struct repli_divergence;
 struct repli_gossip;
 struct repli_guest;
 struct repli_heal;
 struct repli_hints;
 struct repli_join;
+struct repli_locator;
 struct repli_metadata;
 struct repli_old_copy;
 struct repli_paxos;
+struct repli_reachability;
 struct repli_reads;
 struct repli_repairs;
+struct repli_route;
 struct repli_snitch;
 struct repli_streaming;
 struct repli_writes;
@@ -97,6 +101,8 @@ struct repli_call **repli_call_find(struct repl *repl, uint64_t id);
 /* It has its reply, or there will be none. */
 void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
                     const struct base_message *reply);
+/* Ends a call whose request was certainly not delivered, and notifies the failure detector. */
+void repli_call_end_undelivered(struct repl *repl, struct repli_call *call);
 /* A request that nobody answers. */
 void repli_tell(struct repl *repl, struct repli_peer to, enum repl_lane lane, enum repl_verb verb,
                 struct base_slice body);
@@ -203,6 +209,11 @@ struct repl {
     struct repli_clock own_clock;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
     size_t placement_count;
+    /* addresses that are not in the configuration or the ring (addresses.h) */
+    struct repli_route *routes;
+    size_t route_count;
+    struct base_slice *resolved_seeds; /* one allocation, with their bytes */
+    size_t resolved_seed_count;
     /* clockwork */
     struct repli_timer *timers; /* the heap's root */
     uint64_t alarm_ns;
@@ -245,6 +256,9 @@ struct repl {
     /* the parts; each file's own */
     struct repli_metadata *metadata;
     struct repli_join *join;
+    struct repli_locator *locator;
+    struct repli_reachability *reachability;
+    struct repli_divergence *divergence;
     struct repli_gossip *gossip;
     struct repli_snitch *snitch;
     struct repli_writes *writes;

@@ -242,6 +242,7 @@ enum repl_feature {
     REPL_FEATURE_CELL_TIMESTAMPS,
     REPL_FEATURE_PROPOSAL_IDS,
     REPL_FEATURE_REBUILD,
+    REPL_FEATURE_LOG_HISTORY,
     REPL_FEATURE_MADE_UP, /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -261,6 +262,8 @@ struct repl_witness {
     uint64_t id; /* of repl_witness_begin; never 0 */
     struct repl_witness *next;
 };
+
+#define REPL_RESOLVED_SEEDS_MAX 32 /* addresses of the seeds that are host names */
 
 struct repl_config {
     struct base_uuid host_id;
@@ -341,6 +344,10 @@ struct repl_ports {
     /* The published snapshots changed, or a peer's liveness or where it serves clients, or our
      * stage did (may be NULL). */
     void (*changed)(void *ctx);
+    /* Returns why the last attempt to connect to `address` failed, with the cause in `err`:
+     * UNAUTHORIZED if the node there rejected this one, else UNAVAILABLE. Returns OK if no failure
+     * is known. May be NULL. */
+    int (*get_connect_error)(void *ctx, struct base_slice address, struct base_err *err);
     /* A repair has ended, a client's or the node's own: called for each keyspace (may be NULL). */
     void (*repaired)(void *ctx, const struct repl_repair_report *report);
     /* This node begins to build a materialized view, or has built it; after a start once more (may

@@ -2,6 +2,7 @@
  * of them, and what is known of each member. */
 #include "base/health/degraded.h"
 #include "base/schema/tombstone_gc.h"
+#include "replication/core/addresses.h"
 #include "replication/core/core.h"
 #include "replication/core/part.h"
 #include "replication/replication.h"
@@ -112,6 +113,7 @@ void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_st
     repl->schema = schema;
     repl->ring = ring;
     repl->version = ring_version(ring);
+    repli_routes_prune(repl);
     base_schema_release(old_schema);
     ring_state_release(old_ring);
     REPLI_EACH_PART(repl, part, on_epoch)

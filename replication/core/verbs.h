@@ -22,6 +22,9 @@ enum repl_verb {
     /* 15: META_PROBE of nodes that joined empty clusters only */
     REPL_VERB_META_SEED = 16, /* who looks for the cluster asks a seed: cluster name, host id,
                                  address, stage → the same of the seed */
+    /* replication/metadata/locate.c, replication/metadata/reachability.c */
+    REPL_VERB_LOCATE = 85,    /* the addresses that the sender knows → those of the receiver */
+    REPL_VERB_CALL_BACK = 86, /* an address → empty, if the sender can be reached there */
     /* replication/write/coordinator.c */
     REPL_VERB_WRITE = 20, /* consistency-free: mutations, as one group → empty */
     /* 21: WRITE_IF_ABSENT of nodes before there were conditions */

@@ -362,6 +362,15 @@ static void tell(struct repl *repl, struct repli_gossip_peer *peer)
     syn_start(repl, peer);
 }
 
+void repli_gossip_probe(struct repl *repl, struct base_uuid host_id)
+{
+    size_t at = repli_gossip_find(repl->gossip, host_id);
+    if (at == repl->gossip->count)
+        return;
+    call_forget(repl, repl->gossip->peers[at]);
+    syn_start(repl, repl->gossip->peers[at]);
+}
+
 void repli_gossip_announce(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;

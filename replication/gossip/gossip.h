@@ -17,6 +17,8 @@ bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id); /
 /* fills its part */
 void repli_gossip_get(const struct repl *repl, struct base_uuid host_id,
                       struct repl_peer_info *out);
+/* Starts an exchange with a member at once, because it has been found at another address. */
+void repli_gossip_probe(struct repl *repl, struct base_uuid host_id);
 void repli_gossip_set_load(struct repl *repl, uint64_t bytes);
 void repli_gossip_set_native(struct repl *repl, const struct repl_native *native);
 /* A message of this host said that it is at `epoch`. */

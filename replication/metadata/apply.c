@@ -2,6 +2,13 @@
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 
+int repl_entry_record(const struct ring_state *before, struct base_slice entry,
+                      struct ring_state *after)
+{
+    bool shared = ring_version(after) >= repl_features[REPL_FEATURE_LOG_HISTORY].version;
+    return ring_history_extend(before, entry, shared, after);
+}
+
 static int apply_topology(const struct base_schema *schema, const struct ring_state *ring,
                           struct repli_applied *out, uint64_t epoch, struct base_err *err)
 {
@@ -29,6 +36,8 @@ int repli_entry_apply(const struct base_schema *schema, const struct ring_state 
         rc = apply_topology(schema, ring, out, epoch, err);
     else if (rc == BASE_OK)
         rc = ring_state_advance(ring, epoch, schema, out->schema, &out->ring, err);
+    if (rc == BASE_OK && repl_entry_record(ring, entry, out->ring) != BASE_OK)
+        rc = base_err_no_memory(err, "metadata");
     if (rc != BASE_OK)
         repli_applied_fini(out);
     else

@@ -8,9 +8,12 @@
  *  3. Before the first entry of a cluster's log is fetched its id is durable
  *     (REPLI_ACCEPTOR_FOLLOW): a node that stops in between never forms, nor joins another.
  *  4. A directory that has a schema of its own forms, but does not join: its tables would be
- *     lost. */
+ *     lost.
+ *  5. A node never forms if it is to replace a member, nor while a seed rejects it: both show that
+ *     a cluster exists. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "replication/core/addresses.h"
 #include "replication/metadata/join_private.h"
 #include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
@@ -18,6 +21,7 @@
 
 #define QUESTION_TIMEOUT_NS UINT64_C(1000000000)
 #define SILENCE_NS UINT64_C(5000000000)
+#define CONTACT_NS UINT64_C(30000000000) /* a replacement without seeds waits this long */
 #define YIELD_NS UINT64_C(10000000000)
 #define LATELY_NS UINT64_C(3000000000)
 #define INTERVAL_MIN_NS UINT64_C(50000000)
@@ -28,6 +32,18 @@ static const struct base_uuid nobody;
 static struct repli_form *form_of(const struct repl *repl)
 {
     return &repl->join->form;
+}
+
+size_t repli_seed_count(const struct repl *repl)
+{
+    return form_of(repl)->count + repl->resolved_seed_count;
+}
+
+struct base_slice repli_seed_address(const struct repl *repl, size_t index)
+{
+    size_t configured = form_of(repl)->count;
+    return index < configured ? repl->config.seeds[index]
+                              : repl->resolved_seeds[index - configured];
 }
 
 /* Cards. */
@@ -70,7 +86,7 @@ static bool is_first(const struct repl *repl)
 /* In no cluster, following none, and the one to form it. */
 static bool may_form(const struct repl *repl)
 {
-    return repl->ring->member_count == 0 &&
+    return repl->ring->member_count == 0 && !repl->config.replace.len &&
            base_uuid_equal(repli_acceptor_followed(repl), nobody) && is_first(repl);
 }
 
@@ -83,6 +99,20 @@ struct repli_seed_card repli_seed_card_own(const struct repl *repl)
         .address = repl->own_address,
         .may_form = may_form(repl),
     };
+}
+
+int repli_seed_ask(struct repl *repl, struct repli_call *call, struct base_slice address,
+                   uint64_t timeout_ns)
+{
+    struct repli_seed_card own = repli_seed_card_own(repl);
+    struct base_buf body;
+    base_buf_init(&body, 1024);
+    int rc = repli_seed_card_put(&body, &own);
+    if (rc == BASE_OK)
+        repli_call_start(repl, call, (struct repli_peer){.address = address}, REPL_LANE_GOSSIP,
+                         REPL_VERB_META_SEED, base_buf_view(&body), timeout_ns);
+    base_buf_fini(&body);
+    return rc;
 }
 
 /* Another node in no cluster that would form one too. */
@@ -181,7 +211,29 @@ static void found(struct repl *repl, const struct base_message *reply,
     repli_acceptor_submit(repl, request);
 }
 
+static bool is_searching(const struct repl *repl)
+{
+    return repl->join->phase == REPLI_JOIN_LOOKING || repl->join->phase == REPLI_JOIN_FETCHING;
+}
+
+void repli_form_contacted(struct repl *repl, const struct base_message *message,
+                          const struct repli_seed_card *card)
+{
+    if (repl->config.replace.len && repl->ring->member_count == 0 && is_searching(repl) &&
+        !base_uuid_equal(card->cluster_id, nobody) &&
+        base_slice_equal(card->cluster_name, repl->config.cluster_name))
+        found(repl, message, card);
+}
+
 /* Asking. */
+
+static bool has_other_seeds(const struct repl *repl)
+{
+    for (size_t i = 0; i < repli_seed_count(repl); i++)
+        if (form_of(repl)->seeds[i].state != REPLI_SEED_SELF)
+            return true;
+    return false;
+}
 
 /* May we, now? (1, 2.) */
 static void decide(struct repl *repl)
@@ -189,11 +241,19 @@ static void decide(struct repl *repl)
     struct repli_form *form = form_of(repl);
     uint64_t now = repli_now(repl);
     bool waited = now - form->began_ns >= SILENCE_NS;
-    if (repl->join->phase != REPLI_JOIN_LOOKING || form->following || !may_form(repl) ||
-        now < form->yield_until_ns)
+    if (repl->join->phase != REPLI_JOIN_LOOKING || form->following)
         return;
-    for (size_t i = 0; i < form->count; i++) {
+    if (repl->config.replace.len && now - form->began_ns >= CONTACT_NS && !has_other_seeds(repl))
+        repli_join_refuse(repl,
+                          "cannot replace %.*s: this node has no seed other than itself, and no "
+                          "member has contacted it; name a live member in --seeds",
+                          BASE_SLICE_ARG(repl->config.replace));
+    if (!may_form(repl) || now < form->yield_until_ns)
+        return;
+    for (size_t i = 0; i < repli_seed_count(repl); i++) {
         const struct repli_seed *seed = &form->seeds[i];
+        if (seed->state == REPLI_SEED_REJECTS)
+            return;
         bool says_empty = seed->state == REPLI_SEED_EMPTY && now - seed->heard_ns <= LATELY_NS;
         if (seed->state != REPLI_SEED_SELF && !says_empty && !waited)
             return;
@@ -201,17 +261,36 @@ static void decide(struct repl *repl)
     repli_join_form(repl);
 }
 
+/* Only a configured seed counts: a name's other addresses may belong to anybody. */
+static void note_rejection(struct repl *repl, struct repli_seed *seed)
+{
+    size_t index = (size_t)(seed - form_of(repl)->seeds);
+    struct base_err err = {0};
+    if (index >= form_of(repl)->count)
+        return;
+    if (repli_get_connect_error(repl, repl->config.seeds[index], &err) == BASE_E_UNAUTHORIZED) {
+        if (seed->state != REPLI_SEED_REJECTS)
+            base_logf(repl->ports.log, BASE_LOG_ERROR, "cluster: seed %.*s rejects this node: %s",
+                      BASE_SLICE_ARG(repl->config.seeds[index]), err.text);
+        seed->state = REPLI_SEED_REJECTS;
+    } else if (seed->state == REPLI_SEED_REJECTS) {
+        seed->state = REPLI_SEED_SILENT;
+    }
+}
+
 static void seed_answered(struct repl *repl, struct repli_call *call, int rc,
                           const struct base_message *reply)
 {
     struct repli_seed *seed = BASE_CONTAINER(call, struct repli_seed, call);
     struct repli_seed_card card;
-    if (rc != BASE_OK || !repli_seed_card_get(reply->body, &card) ||
-        (repl->join->phase != REPLI_JOIN_LOOKING && repl->join->phase != REPLI_JOIN_FETCHING))
+    note_rejection(repl, seed);
+    if (rc != BASE_OK || !repli_seed_card_get(reply->body, &card) || !is_searching(repl))
         return;
     seed->heard_ns = repli_now(repl);
     if (repli_is_self(repl, reply->sender)) {
-        seed->state = REPLI_SEED_SELF;
+        /* the slot of a resolved address may be given to another one */
+        seed->state =
+            seed < form_of(repl)->seeds + form_of(repl)->count ? REPLI_SEED_SELF : REPLI_SEED_EMPTY;
         if (!base_slice_equal(card.address, repl->own_address))
             repli_join_refuse(repl,
                               "this node's host id is in use at %.*s: this data directory is a "
@@ -233,28 +312,22 @@ static void seed_answered(struct repl *repl, struct repli_call *call, int rc,
 
 static void ask_seeds(struct repl *repl)
 {
-    struct repli_form *form = form_of(repl);
-    struct repli_seed_card own = repli_seed_card_own(repl);
-    struct base_buf body;
-    base_buf_init(&body, 1024);
-    if (repli_seed_card_put(&body, &own) == BASE_OK)
-        for (size_t i = 0; i < form->count; i++) {
-            struct repli_seed *seed = &form->seeds[i];
-            if (seed->state == REPLI_SEED_SELF || seed->call.pending)
-                continue;
-            seed->call.done = seed_answered;
-            repli_call_start(
-                repl, &seed->call, (struct repli_peer){.address = repl->config.seeds[i]},
-                REPL_LANE_GOSSIP, REPL_VERB_META_SEED, base_buf_view(&body), QUESTION_TIMEOUT_NS);
-        }
-    base_buf_fini(&body);
+    for (size_t i = 0; i < repli_seed_count(repl); i++) {
+        struct repli_seed *seed = &form_of(repl)->seeds[i];
+        if (seed->state == REPLI_SEED_SELF || seed->call.pending)
+            continue;
+        seed->call.done = seed_answered;
+        if (repli_seed_ask(repl, &seed->call, repli_seed_address(repl, i), QUESTION_TIMEOUT_NS) !=
+            BASE_OK)
+            return; /* the next round tries again */
+    }
 }
 
 static void timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_form *form = form_of(repl);
     enum repli_join_phase phase = repl->join->phase;
-    if (phase != REPLI_JOIN_LOOKING && phase != REPLI_JOIN_FETCHING)
+    if (!is_searching(repl))
         return;
     uint64_t wait = INTERVAL_MIN_NS << (form->rounds < 8 ? form->rounds : 8);
     wait = wait > INTERVAL_MAX_NS ? INTERVAL_MAX_NS : wait;
@@ -270,7 +343,15 @@ void repli_form_begin(struct repl *repl)
     struct repli_form *form = form_of(repl);
     form->began_ns = repli_now(repl);
     form->rounds = 0;
-    if (form->count == 0)
+    if (repl->config.replace.len && !has_other_seeds(repl))
+        base_logf(
+            repl->ports.log, BASE_LOG_WARN,
+            "cluster: this node is to replace %.*s and has no seed other than itself: waiting "
+            "for a member to contact it",
+            BASE_SLICE_ARG(repl->config.replace));
+    if (form->count == 0 && repl->config.replace.len)
+        repli_join_enter(repl, REPLI_JOIN_LOOKING, "waiting for a member to contact this node");
+    else if (form->count == 0)
         repli_join_enter(repl, REPLI_JOIN_LOOKING, "forming a cluster of its own");
     else
         repli_join_enter(repl, REPLI_JOIN_LOOKING,
@@ -286,7 +367,7 @@ void repli_form_stop(struct repl *repl)
 {
     struct repli_form *form = form_of(repl);
     repli_timer_disarm(repl, &form->timer);
-    for (size_t i = 0; i < form->count; i++)
+    for (size_t i = 0; form->seeds && i < form->count + REPL_RESOLVED_SEEDS_MAX; i++)
         repli_call_cancel(repl, &form->seeds[i].call);
 }
 
@@ -295,7 +376,7 @@ int repli_form_open(struct repl *repl)
     struct repli_form *form = form_of(repl);
     form->count =
         repl->config.seed_count < REPLI_SEEDS_MAX ? repl->config.seed_count : REPLI_SEEDS_MAX;
-    form->seeds = calloc(form->count + 1, sizeof *form->seeds);
+    form->seeds = calloc(form->count + REPL_RESOLVED_SEEDS_MAX, sizeof *form->seeds);
     if (!form->seeds)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < form->count; i++)

@@ -77,9 +77,8 @@ static struct repli_peer contact_peer(const struct repl *repl, size_t at)
 {
     if (at >= repl->config.seed_count)
         return repli_member_peer(repl, at - repl->config.seed_count);
-    struct repli_peer peer = {.address = repl->config.seeds[at]};
-    int member = ring_member_find_address(repl->ring, peer.address);
-    return member >= 0 ? repli_member_peer(repl, (size_t)member) : peer;
+    /* The ring may be wrong about who listens there, if members have moved. */
+    return (struct repli_peer){repl->guest->contact_id, repl->config.seeds[at]};
 }
 
 /* Moves to the next contact. Members that are reported dead are skipped until the others have

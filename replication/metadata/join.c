@@ -9,9 +9,14 @@
  *  2. A member that starts asks others first, whoever answers soon: who was taken out, or shut out
  *     by a new group (regroup.c), while it was away does not serve on what it knows.
  *  3. A member whose address changed first asks at the old one: if somebody answers there under our
- *     host id, we are the copy. */
+ *     host id, we are the copy.
+ *  4. JOIN, REPLACE and a new address are proposed only after the members have connected to this
+ *     node (reachability.c). That also proves that a member which the ring lists at our address is
+ *     no longer there, so its address may be set to unknown. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "replication/core/addresses.h"
+#include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
 #include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
@@ -120,7 +125,7 @@ enum repl_stage repl_stage(const struct repl *repl)
     if (repl->draining)
         return REPL_DRAINED;
     if (repli_is_guest(repl))
-        return repli_guest_stage(repl);
+        return repli_divergence_get_objection(repl) ? REPL_REFUSED : repli_guest_stage(repl);
     switch (repl->join->phase) {
     case REPLI_JOIN_LOOKING:
     case REPLI_JOIN_FORMING:
@@ -145,7 +150,10 @@ const char *repl_stage_text(const struct repl *repl)
 {
     if (repl->draining)
         return "drained";
-    return repli_is_guest(repl) ? repli_guest_stage_text(repl) : repl->join->text;
+    if (!repli_is_guest(repl))
+        return repl->join->text;
+    const char *objection = repli_divergence_get_objection(repl);
+    return objection ? objection : repli_guest_stage_text(repl);
 }
 
 static void timer_fired(struct repl *repl, struct repli_timer *timer)
@@ -160,7 +168,6 @@ void repli_join_step_after(struct repl *repl, uint64_t after_ns)
     uint64_t due = repli_now(repl) + after_ns;
     if (repl->closing || !repl->started || (repli_timer_is_armed(timer) && timer->due_ns <= due))
         return;
-    timer->fired = timer_fired;
     repli_timer_arm(repl, timer, due);
 }
 
@@ -276,7 +283,55 @@ void repli_join_form(struct repl *repl)
     propose_own(repl, RING_CHANGE_FORM);
 }
 
+/* Returns true if this node may propose a change that gives it its own address. `successor_of` is
+ * the index of the member that may already have the address, or -1. On false another step
+ * follows. */
+static bool claim_address(struct repl *repl, int successor_of)
+{
+    char text[RING_ADDRESS_LEN_MAX + 1];
+    int holder = ring_member_find_address(repl->ring, repl->own_address);
+    if (!repli_reachability_confirm(repl, &repl->join->timer))
+        return false;
+    if (holder < 0 || holder == successor_of)
+        return true;
+    const struct ring_member *m = &repl->ring->members[holder];
+    unsigned version = m->gone ? ring_version(repl->ring) : m->version;
+    repli_join_propose(repl,
+                       &(struct ring_change){.kind = RING_CHANGE_ADDRESS,
+                                             .host_id = m->host_id,
+                                             .address = ring_address_unknown(m->host_id, text),
+                                             .dc = m->dc,
+                                             .rack = m->rack,
+                                             .version = (uint8_t)version});
+    return false;
+}
+
+/* Records this member's address and version in the log, if they have changed. */
+static void update_member(struct repl *repl, const struct ring_member *self)
+{
+    bool moved = !base_slice_equal(self->address, repl->own_address);
+    bool renamed = !base_slice_equal(self->dc, repl->config.dc) ||
+                   !base_slice_equal(self->rack, repl->config.rack);
+    bool upgraded = self->version != repl->config.versions.greatest;
+    if (self->gone || !(moved || renamed || upgraded))
+        return;
+    if (!moved || claim_address(repl, -1))
+        propose_own(repl, RING_CHANGE_ADDRESS);
+}
+
 /* Steps. */
+
+static void check_old_address(struct repl *repl, struct base_slice address);
+
+bool repli_join_owns_host_id(const struct repl *repl)
+{
+    int self = repli_self(repl);
+    if (self < 0 || repl->is_refused)
+        return false;
+    struct base_slice recorded = repl->ring->members[self].address;
+    return base_slice_equal(recorded, repl->own_address) || ring_address_is_unknown(recorded) ||
+           base_slice_equal(recorded, base_slice_str(repl->join->checked_address));
+}
 
 static void as_joiner(struct repl *repl, const struct ring_member *self)
 {
@@ -287,6 +342,10 @@ static void as_joiner(struct repl *repl, const struct ring_member *self)
                                "it gets its rows anew"
                              : "joining cluster \"%.*s\": rows are on their way",
                          BASE_SLICE_ARG(repl->ring->cluster_name));
+    if (repli_join_owns_host_id(repl))
+        update_member(repl, self);
+    else
+        check_old_address(repl, self->address);
 }
 
 /* What has no other replica than the dead one is lost: its operator is told. */
@@ -321,6 +380,8 @@ static void replace(struct repl *repl)
     if (other < 0) {
         repli_join_refuse(repl, "replace: %s is no member of the cluster", name);
     } else if (!repl_is_alive(repl, ring->members[other].host_id)) {
+        if (!claim_address(repl, other))
+            return;
         if (!j->loss_told)
             warn_of_loss(repl, (uint16_t)other);
         j->loss_told = true;
@@ -343,6 +404,11 @@ static void wait_for_address(struct repl *repl, const struct ring_member *other)
 {
     char text[37];
     base_uuid_print(other->host_id, text);
+    if (other->state == RING_MEMBER_NORMAL && repli_route_find(repl, other->host_id)) {
+        repli_join_step_after(repl, RETRY_NS); /* it has moved, and is about to record that */
+        ask_for_news(repl);
+        return;
+    }
     if (other->state == RING_MEMBER_NORMAL) {
         repli_join_refuse(repl,
                           "address %.*s is that of member %s: start it with its own data "
@@ -383,7 +449,7 @@ static void as_stranger(struct repl *repl)
         }
         if (repl->config.replace.len)
             replace(repl);
-        else
+        else if (claim_address(repl, -1))
             propose_own(repl, RING_CHANGE_JOIN);
     }
 }
@@ -410,29 +476,22 @@ static void check_answered(struct repl *repl, struct repli_call *call, int rc,
     if (refused_as_copy(repl, rc, reply))
         return;
     /* somebody else there, nobody there, or no answer after some tries */
-    j->checked = rc == BASE_OK || rc == BASE_E_UNAVAILABLE || ++j->checks >= CHECKS_MAX;
+    if (rc == BASE_OK || rc == BASE_E_UNAVAILABLE || ++j->checks >= CHECKS_MAX) {
+        memcpy(j->checked_address, j->checking_address, sizeof j->checked_address);
+        j->checks = 0;
+    }
     repli_join_step_after(repl, 0);
 }
 
 static void check_old_address(struct repl *repl, struct base_slice address)
 {
     struct repli_join *j = repl->join;
-    struct repli_seed_card own = repli_seed_card_own(repl);
-    struct base_buf body;
-    if (j->phase != REPLI_JOIN_CHECKING)
-        repli_join_enter(repl, REPLI_JOIN_CHECKING, "this node was at %.*s: asking there",
-                         BASE_SLICE_ARG(address));
     if (j->check_call.pending)
         return;
-    base_buf_init(&body, 1024);
+    snprintf(j->checking_address, sizeof j->checking_address, "%.*s", BASE_SLICE_ARG(address));
     j->check_call.done = check_answered;
-    if (repli_seed_card_put(&body, &own) == BASE_OK)
-        repli_call_start(repl, &j->check_call, (struct repli_peer){.address = address},
-                         REPL_LANE_GOSSIP, REPL_VERB_META_SEED, base_buf_view(&body),
-                         CHECK_TIMEOUT_NS);
-    else
+    if (repli_seed_ask(repl, &j->check_call, address, CHECK_TIMEOUT_NS) != BASE_OK)
         repli_join_step_after(repl, RETRY_NS);
-    base_buf_fini(&body);
 }
 
 static void seed_answered(struct repl *repl, struct repli_call *call, int rc,
@@ -458,23 +517,16 @@ static bool seeds_are_asked(const struct repl *repl)
 static void ask_seeds_as_lone(struct repl *repl)
 {
     struct repli_join *j = repl->join;
-    struct repli_seed_card own = repli_seed_card_own(repl);
-    struct base_buf body;
     if (j->seeds_asked || repl->ring->member_count > 1)
         return;
     j->seeds_asked = true;
-    base_buf_init(&body, 1024);
     for (size_t i = 0; i < j->form.count; i++) {
-        base_buf_reset(&body);
-        if (j->form.seeds[i].state == REPLI_SEED_SELF ||
-            repli_seed_card_put(&body, &own) != BASE_OK)
-            continue;
         j->seed_calls[i].done = seed_answered;
-        repli_call_start(repl, &j->seed_calls[i],
-                         (struct repli_peer){.address = repl->config.seeds[i]}, REPL_LANE_GOSSIP,
-                         REPL_VERB_META_SEED, base_buf_view(&body), CHECK_TIMEOUT_NS);
+        if (j->form.seeds[i].state != REPLI_SEED_SELF &&
+            repli_seed_ask(repl, &j->seed_calls[i], repl->config.seeds[i], CHECK_TIMEOUT_NS) !=
+                BASE_OK)
+            return;
     }
-    base_buf_fini(&body);
 }
 
 /* What the answers' frames say of the epoch is what counts. */
@@ -507,6 +559,17 @@ static void ask_what_was_missed(struct repl *repl)
     base_buf_fini(&body);
 }
 
+static bool has_live_peer(const struct repl *repl)
+{
+    for (size_t i = 0; i < repl->ring->member_count; i++) {
+        struct repl_peer_info info = {0};
+        repli_gossip_get(repl, repl->ring->members[i].host_id, &info);
+        if (info.alive && !repli_is_self(repl, repl->ring->members[i].host_id))
+            return true;
+    }
+    return false;
+}
+
 /* Has a member that starts heard what happened while it was away? */
 static bool is_back(struct repl *repl)
 {
@@ -521,6 +584,8 @@ static bool is_back(struct repl *repl)
     }
     for (size_t i = 0; i < REPLI_NEWS_MAX; i++)
         waits |= j->away_calls[i].pending;
+    /* If this node has moved, the others may have too, and take a moment to find. */
+    waits |= j->checked_address[0] && !has_live_peer(repl);
     j->is_back = !waits || repli_now(repl) >= j->away_until_ns;
     if (!j->is_back)
         repli_join_step_after(repl, BACK_LOOK_NS);
@@ -530,20 +595,22 @@ static bool is_back(struct repl *repl)
 static void as_member(struct repl *repl, const struct ring_member *self)
 {
     struct repli_join *j = repl->join;
-    if (repl->ring->member_count > 1 && self->state == RING_MEMBER_NORMAL && !is_back(repl))
-        return;
-    bool moved = !base_slice_equal(self->address, repl->own_address);
-    if (!moved) { /* who finds itself elsewhere later asks anew */
-        j->checked = false;
-        j->checks = 0;
-    }
-    bool renamed = !base_slice_equal(self->dc, repl->config.dc) ||
-                   !base_slice_equal(self->rack, repl->config.rack);
-    bool upgraded = self->version != repl->config.versions.greatest;
-    if (moved && !j->checked) {
+    const char *objection = repli_divergence_get_objection(repl);
+    if (!repli_join_owns_host_id(repl)) {
+        if (j->phase != REPLI_JOIN_CHECKING)
+            repli_join_enter(repl, REPLI_JOIN_CHECKING, "this node was at %.*s: asking there",
+                             BASE_SLICE_ARG(self->address));
         check_old_address(repl, self->address);
         return;
     }
+    if (objection) {
+        if (strcmp(j->text, objection) != 0 && j->phase == REPLI_JOIN_CHECKING)
+            base_logf(repl->ports.log, BASE_LOG_WARN, "cluster: %s", objection);
+        repli_join_enter(repl, REPLI_JOIN_CHECKING, "%s", objection);
+        return;
+    }
+    if (repl->ring->member_count > 1 && self->state == RING_MEMBER_NORMAL && !is_back(repl))
+        return;
     if (self->state == RING_MEMBER_LEAVING && j->phase != REPLI_JOIN_LEAVING)
         repli_join_enter(repl, REPLI_JOIN_LEAVING, "leaving cluster \"%.*s\": its rows are moving",
                          BASE_SLICE_ARG(repl->ring->cluster_name));
@@ -551,8 +618,8 @@ static void as_member(struct repl *repl, const struct ring_member *self)
         repli_join_enter(repl, REPLI_JOIN_MEMBER, "member of cluster \"%.*s\"",
                          BASE_SLICE_ARG(repl->ring->cluster_name));
     ask_seeds_as_lone(repl);
-    if ((moved || renamed || upgraded) && !seeds_are_asked(repl))
-        propose_own(repl, RING_CHANGE_ADDRESS);
+    if (!seeds_are_asked(repl))
+        update_member(repl, self);
 }
 
 /* The log up to where the seed was when it was found. */
@@ -609,6 +676,7 @@ static int join_open(struct repl *repl, struct base_err *err)
     if (!j)
         return base_err_no_memory(err, "cluster");
     j->topology.done = proposed;
+    j->timer.fired = timer_fired;
     j->tokens = calloc(repl->config.num_tokens + 1, sizeof *j->tokens);
     int rc = j->tokens ? repli_form_open(repl) : BASE_E_NOMEM;
     if (rc == BASE_OK) {

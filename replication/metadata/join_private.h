@@ -33,15 +33,23 @@ struct repli_seed_card {
 BASE_MUST int repli_seed_card_put(struct base_buf *out, const struct repli_seed_card *card);
 BASE_MUST bool repli_seed_card_get(struct base_slice body, struct repli_seed_card *card);
 
-enum repli_seed_state { REPLI_SEED_SILENT, REPLI_SEED_EMPTY, REPLI_SEED_SELF };
+/* The configured seeds (at most REPLI_SEEDS_MAX), followed by the addresses of their host names. */
+size_t repli_seed_count(const struct repl *repl);
+struct base_slice repli_seed_address(const struct repl *repl, size_t index);
+/* Sends META_SEED to whichever node listens at `address`. Returns NOMEM if the call was not
+ * started. */
+BASE_MUST int repli_seed_ask(struct repl *repl, struct repli_call *call, struct base_slice address,
+                             uint64_t timeout_ns);
+
+enum repli_seed_state { REPLI_SEED_SILENT, REPLI_SEED_EMPTY, REPLI_SEED_SELF, REPLI_SEED_REJECTS };
 struct repli_seed {
     struct repli_call call;
     enum repli_seed_state state;
     uint64_t heard_ns; /* when it last answered */
 };
 struct repli_form {
-    struct repli_seed *seeds;
-    size_t count;
+    struct repli_seed *seeds; /* count + REPL_RESOLVED_SEEDS_MAX, as repli_seed_address has them */
+    size_t count;             /* of configured seeds */
     struct repli_timer timer; /* the next questions */
     uint64_t began_ns;
     unsigned rounds;
@@ -70,7 +78,9 @@ struct repli_join {
     struct repli_call away_calls[REPLI_NEWS_MAX];
     uint64_t away_until_ns; /* 0: not asked yet */
     bool is_back;
-    bool checked;
+    /* the recorded address at which no other process has this node's host ID, or empty */
+    char checked_address[RING_ADDRESS_LEN_MAX + 1];
+    char checking_address[RING_ADDRESS_LEN_MAX + 1]; /* of check_call */
     unsigned checks;
     struct repli_call *seed_calls; /* a lone member's, whether it is a copy; one for each seed */
     bool seeds_asked;
@@ -86,6 +96,12 @@ void repli_form_stop(struct repl *repl);
 void repli_form_close(struct repl *repl);
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in);
 struct repli_seed_card repli_seed_card_own(const struct repl *repl);
+/* A member of some cluster has contacted this node. A replacement without a usable seed follows
+ * it. */
+void repli_form_contacted(struct repl *repl, const struct base_message *message,
+                          const struct repli_seed_card *card);
+/* Returns true if this node is a member and is not suspected of being a copy of a running one. */
+bool repli_join_owns_host_id(const struct repl *repl);
 void repli_join_watch(struct repl *repl); /* watch.c. New snapshots: is somebody joining? */
 /* join.c: a change of members as ours to propose; only while none is under way. */
 void repli_join_propose(struct repl *repl, const struct ring_change *what);

@@ -17,7 +17,9 @@
  *  7. While target is beyond what we have, a call or the timer is pending, or entries are being
  *     applied; attempts end, and who tells of an epoch begins them anew.
  *  8. If `current` cannot be made durable, the same operation is repeated until it succeeds. The
- *     node neither votes nor proposes meanwhile, because the entry may already be on the disk. */
+ *     node neither votes nor proposes meanwhile, because the entry may already be on the disk.
+ *  9. An entry is applied only on top of the entry that precedes it in the log that it comes from,
+ *     and a checkpoint only if its history includes our last entry (divergence.c). */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
@@ -67,7 +69,7 @@ static struct repli_learned *queue_take(struct repli_learner *l)
     return first;
 }
 
-static void queue_put(struct repl *repl, uint64_t epoch, struct base_slice entry)
+static void queue_put(struct repl *repl, uint64_t epoch, uint32_t parent, struct base_slice entry)
 {
     struct repli_learner *l = learner_of(repl);
     struct repli_learned **at = &l->queue;
@@ -88,6 +90,7 @@ static void queue_put(struct repl *repl, uint64_t epoch, struct base_slice entry
         return;
     }
     learned->epoch = epoch;
+    learned->parent = parent;
     learned->next = *at;
     *at = learned;
     l->queue_count++;
@@ -104,13 +107,14 @@ static uint64_t held_upto(const struct repl *repl)
     return epoch;
 }
 
-void repli_metadata_learn(struct repl *repl, uint64_t epoch, struct base_slice entry)
+void repli_metadata_learn(struct repl *repl, uint64_t epoch, uint32_t parent,
+                          struct base_slice entry)
 {
     struct repli_learner *l = learner_of(repl);
     if (repl->metadata->stopped || repl->closing || epoch <= repl_epoch(repl) ||
         (l->current && epoch <= l->current->epoch))
         return;
-    queue_put(repl, epoch, entry);
+    queue_put(repl, epoch, parent, entry);
     if (epoch > l->target)
         l->target = epoch;
     pump(repl);
@@ -252,11 +256,22 @@ static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
     return true;
 }
 
+/* Returns false if `hash`, another log's entry at our epoch, is known to differ from ours. */
+static bool matches_last_entry(const struct repl *repl, uint32_t hash)
+{
+    uint32_t own = ring_entry_hash(repl->ring, repl_epoch(repl));
+    return !hash || !own || hash == own;
+}
+
 /* The queue's first entry is the next one: begin it. False: later, or never. */
 static bool apply_first(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     struct base_err err;
+    if (!matches_last_entry(repl, l->queue->parent)) {
+        learned_free(queue_take(l));
+        return false;
+    }
     int rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(&l->queue->entry),
                                &l->applied, &err);
     if (rc == BASE_E_NOMEM) {
@@ -311,7 +326,9 @@ static bool begin_install(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
     uint64_t epoch = l->ring->epoch;
-    if (epoch <= repl_epoch(repl) || defer_to_recovery(repl, epoch)) {
+    if (epoch <= repl_epoch(repl) ||
+        !matches_last_entry(repl, ring_entry_hash(l->ring, repl_epoch(repl))) ||
+        defer_to_recovery(repl, epoch)) {
         forget_checkpoint(l);
         return false;
     }
@@ -419,16 +436,19 @@ int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id, u
 /* Entries of a META_FETCH's answer into the queue; how many. -1: damaged. */
 static int take_entries(struct repl *repl, struct base_reader *in)
 {
+    struct repli_learner *l = learner_of(repl);
     int count = 0;
+    uint32_t hash = l->call_parent;
     while (base_reader_left(in)) {
         uint64_t epoch;
         struct base_slice entry;
         if (!repl_entry_get(in, &epoch, &entry) || !entry.len)
             return -1;
-        struct repli_learner *l = learner_of(repl);
+        uint32_t parent = hash;
+        hash = ring_hash_entry(entry);
         if (epoch <= repl_epoch(repl) || (l->current && epoch <= l->current->epoch))
             continue;
-        queue_put(repl, epoch, entry);
+        queue_put(repl, epoch, parent, entry);
         count++;
     }
     return count;
@@ -533,7 +553,8 @@ static void wait_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
     struct repli_learner *l = learner_of(repl);
-    if (l->call.pending || l->target <= held_upto(repl))
+    /* The source checks the request's frame against its log, so we ask from our epoch only. */
+    if (l->call.pending || l->target <= held_upto(repl) || held_upto(repl) > repl_epoch(repl))
         return;
     if (!choose_source(repl)) {
         recover(repl);
@@ -546,6 +567,7 @@ static void wait_fired(struct repl *repl, struct repli_timer *timer)
                                 l->cut_off ? &l->incoming : NULL) == BASE_OK) {
         l->source_is_new = false;
         l->call.done = fetched;
+        l->call_parent = ring_entry_hash(repl->ring, repl_epoch(repl));
         repl->stats.metadata_fetches++;
         repli_call_start(repl, &l->call, l->source, REPL_LANE_GOSSIP, REPL_VERB_META_FETCH,
                          base_buf_view(&body), FETCH_TIMEOUT_NS);

@@ -435,8 +435,10 @@ static void handle_learn(struct repl *repl, struct repl_inbound *in)
     if (base_get_raw(&reader, sizeof id.b, &cluster_id) &&
         repl_entry_get(&reader, &epoch, &entry) && entry.len && !base_reader_left(&reader)) {
         memcpy(id.b, cluster_id.data, sizeof id.b);
-        if (repli_cluster_is_ours(repl, id))
-            repli_metadata_learn(repl, epoch, entry);
+        /* Unless the frame identifies the entry before it, the entry is fetched instead. */
+        bool has_parent = !in->message.entry_hash || in->message.epoch + 1 == epoch;
+        if (repli_cluster_is_ours(repl, id) && has_parent)
+            repli_metadata_learn(repl, epoch, in->message.entry_hash, entry);
     }
     repli_drop(repl, in);
 }
@@ -476,7 +478,7 @@ static void slow_fired(struct repl *repl, struct repli_timer *timer)
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         struct repl_peer_info info = {.host_id = repl->ring->members[i].host_id};
         repli_gossip_get(repl, info.host_id, &info);
-        if (info.epoch > greatest) {
+        if (info.epoch > greatest && !repli_divergence_involves(repl, info.host_id)) {
             greatest = info.epoch;
             who = info.host_id;
         }

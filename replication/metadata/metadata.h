@@ -8,6 +8,7 @@
 
 struct repl;
 struct repli_peer;
+struct repli_timer;
 struct ring_change;
 
 /* open: allocate only. start: after all are open. on_epoch: new snapshots. close: cancel calls and
@@ -16,8 +17,10 @@ struct ring_change;
 /* Somebody has applied an epoch that we have not: fetch from them (or from whom we like). Cheap to
  * call again. */
 void repli_metadata_behind(struct repl *repl, struct base_uuid who, uint64_t epoch);
-/* An entry was chosen: apply it in order (fetching what is missing). Copies. */
-void repli_metadata_learn(struct repl *repl, uint64_t epoch, struct base_slice entry);
+/* An entry was chosen: apply it in order (fetching what is missing). Copies. `parent` is the hash
+ * of the entry before it in the log that it comes from, or 0 if that need not be checked. */
+void repli_metadata_learn(struct repl *repl, uint64_t epoch, uint32_t parent,
+                          struct base_slice entry);
 
 /* A change of members that this node proposes by itself, one at a time (topology.c). The caller's
  * storage, zeroed before its first use. */
@@ -44,6 +47,26 @@ void repli_join_refuse(struct repl *repl, const char *fmt, ...) BASE_PRINTF(2, 3
 /* The others go on in a new group without this member, for good: REFUSED, also after a restart. */
 void repli_join_shut_out(struct repl *repl);
 
+/* Reachability (reachability.c). */
+
+/* Returns true if the live members have recently connected to this node at its own address.
+ * Otherwise starts a check, unless one is in progress, and returns false. `wake`, a timer that
+ * lives until repl_close, is then fired when the check has ended. */
+bool repli_reachability_confirm(struct repl *repl, struct repli_timer *wake);
+
+/* Diverged logs (divergence.c). */
+
+/* Returns true if a request or reply shows that its sender's log has diverged from this node's.
+ * Records the conflict, which may end this node's service (stage REFUSED). */
+bool repli_divergence_check(struct repl *repl, const struct base_message *message);
+/* Answers such a request without acting on it, and recognizes that answer. */
+void repli_divergence_reject(struct repl *repl, struct repl_inbound *in);
+bool repli_divergence_is_rejection(const struct base_message *reply);
+/* Returns true if a conflict with this member has been recorded recently. */
+bool repli_divergence_involves(const struct repl *repl, struct base_uuid host_id);
+/* Returns why this node must not serve because of a conflict, or NULL. The text is borrowed. */
+const char *repli_divergence_get_objection(const struct repl *repl);
+
 void repli_guest_behind(struct repl *repl, uint64_t epoch);
 /* Returns true while a liveness report that was requested at or after `since_ns` is awaited, and
  * requests one if necessary. Returns false once it has arrived or every contact has failed, and
@@ -64,5 +87,8 @@ extern const struct repli_part repli_guest_part;
 extern const struct repli_part repli_metadata_part;
 
 extern const struct repli_part repli_join_part;
+extern const struct repli_part repli_locator_part;
+extern const struct repli_part repli_reachability_part;
+extern const struct repli_part repli_divergence_part;
 
 #endif

@@ -7,6 +7,7 @@
  * checkpoint.c        the state itself, for who lacks entries that are cut off
  * apply.c             what an entry leads to (pure)
  * freshness.c         degraded states: isolated, stale metadata
+ * divergence.c        detection of logs that have different entries for one epoch
  * regroup.c           a new group of those that live
  * schema_agreement.c  a client hears of its change when the others have it too
  *
@@ -157,6 +158,7 @@ BASE_MUST int repli_incoming_decode(const struct repli_incoming *incoming,
 
 struct repli_learned {
     uint64_t epoch;
+    uint32_t parent; /* as in repli_metadata_learn */
     struct base_buf entry;
     struct repli_learned *next;
 };
@@ -178,6 +180,7 @@ struct repli_learner {
     /* fetching */
     uint64_t target; /* somebody is there */
     struct repli_call call;
+    uint32_t call_parent; /* the hash of the entry after which `call` asks */
     struct repli_timer wait;
     unsigned attempts;
     struct repli_peer source; /* asked last, or told of `target`; address in source_address */

@@ -358,7 +358,7 @@ static void phase_won(struct repl *repl)
     base_trace(repl->ports.log, "entry %llu: chosen in round %llu", (unsigned long long)epoch,
                (unsigned long long)p->ballot.round);
     repli_proposer_announce(repl, epoch, value);
-    repli_metadata_learn(repl, epoch, value);
+    repli_metadata_learn(repl, epoch, 0, value);
 }
 
 static void count_votes(struct repl *repl)
@@ -408,7 +408,7 @@ static void begin_round(struct repl *repl)
         p->round = REPLI_ROUND_CHOSEN;
         p->alone = true;
         p->first->accept_sent = true;
-        repli_metadata_learn(repl, p->first->epoch, base_buf_view(&p->first->entry));
+        repli_metadata_learn(repl, p->first->epoch, 0, base_buf_view(&p->first->entry));
         return;
     }
     p->greatest_round = (promised > p->greatest_round ? promised : p->greatest_round) + 1;

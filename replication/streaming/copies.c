@@ -488,10 +488,10 @@ static void tell_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *part = repl->streaming;
     size_t count = 0;
-    (void)timer;
     for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
         count += copy->state == READY;
-    if (part->ready.pending || count == 0 || repl->closing)
+    if (part->ready.pending || count == 0 || repl->closing ||
+        !repli_reachability_confirm(repl, timer))
         return;
     struct ring_span *spans = malloc(count * sizeof *spans);
     if (!spans) {

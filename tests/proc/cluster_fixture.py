@@ -70,6 +70,7 @@ class Node:
         self.log_path = self.data + ".log"
         self.seeds = None  # a list of hosts; by default the current hosts of the first three nodes
         self.options = list(options)
+        self.has_secret = True
         self.prefix = []  # a command that executes the node, such as ["prlimit", "--nofile=64"]
         self.program = BUILD + "/ringlet"
         self.process = None
@@ -79,7 +80,7 @@ class Node:
         seeds = self.seeds or [node.host for node in self.cluster.nodes[:3]]
         command = [*self.prefix, self.program, "node", "--data", self.data, "--listen", f"{self.host}:{PORT}",
                    "--seeds=" + ",".join(f"{host}:{PORT}" for host in seeds),
-                   "--cluster_secret_file=" + self.cluster.secret_file, *self.options, *options]
+                   *["--cluster_secret_file=" + self.cluster.secret_file] * self.has_secret, *self.options, *options]
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 

@@ -67,8 +67,11 @@ check_LTLIBRARIES += tests/sim/libcluster.la
 tests_sim_libcluster_la_SOURCES = \
 	node/cluster/blocks_port.c \
 	node/cluster/fence_port.c \
+	node/cluster/log_history.c \
 	node/cluster/owned.c \
 	node/core/void.c \
+	tests/sim/cluster_addresses.c \
+	tests/sim/cluster_addresses.h \
 	tests/sim/cluster_away.c \
 	tests/sim/cluster_away.h \
 	tests/sim/cluster_batch.c \

@@ -191,6 +191,8 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
     } else if (rc == BASE_OK) {
         rc = ring_state_advance(log->ring, schema->epoch, log->schema, schema, &ring, &err);
     }
+    if (rc == BASE_OK)
+        rc = repl_entry_record(log->ring, entry, ring);
     if (rc != BASE_OK || ring->epoch != epoch)
         cluster_fail(load->w, "entry %" PRIu64 " does not follow from what is before it: %s", epoch,
                      err.text);

@@ -160,6 +160,11 @@ static bool is_spoilt(struct cluster_node *node, struct repl_inbound *in)
             return false;
         pretend(node, in, nothing);
         return true;
+    case CLUSTER_CANARY_NO_LOCATE:
+        if (verb != REPL_VERB_LOCATE)
+            return false;
+        pretend(node, in, nothing);
+        return true;
     case CLUSTER_CANARY_PENDING:
         if (!writes || !is_copying(node))
             return false;
@@ -231,13 +236,21 @@ static void message_fired(struct cluster_world *w, struct cluster_event *event)
         nobody_there(w, m);
         return;
     }
+    static const struct base_uuid nobody;
+    bool is_for_other =
+        !base_uuid_equal(m->expected, nobody) && !base_uuid_equal(m->expected, node->host_id);
+    if (!reply &&
+        (is_for_other || node->unreachable)) { /* the hello fails, or names another host */
+        request_is_lost(node, m, !m->twice || is_for_other);
+        free(m);
+        return;
+    }
     trace_add(&w->trace, reply ? "reply" : "request", node->address, message->verb, message->id,
               message->body);
     if (!reply) {
         request_arrives(node, m);
         return;
     }
-    static const struct base_uuid nobody;
     if (node->generation == m->to_generation &&
         (base_uuid_equal(m->expected, nobody) || base_uuid_equal(m->expected, message->sender)))
         repl_on_reply(node->repl, message);
@@ -346,6 +359,8 @@ static bool find_address(struct cluster_world *w, struct base_slice address, siz
         return false;
     memcpy(text, address.data, address.len);
     text[address.len] = 0;
+    if (sscanf(text, "node%zu:7000", index) == 1)
+        return *index < w->options.nodes;
     if (sscanf(text, "10.0.%u.%u:7000", &a, &b) == 2 && b >= 1 && b <= 250) {
         *index = (size_t)a * 250 + b - 1;
         if (*index < w->options.nodes && strcmp(w->nodes[*index].address, text) == 0)

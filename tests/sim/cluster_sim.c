@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "tests/lib/scale.h"
+#include "tests/sim/cluster_addresses.h"
 #include "tests/sim/cluster_away.h"
 #include "tests/sim/cluster_batch.h"
 #include "tests/sim/cluster_corrupt.h"
@@ -116,7 +117,8 @@ struct run {
     struct wl_options workloads;
     uint64_t corrupt_every_ns; /* 0: no SSTable is corrupted */
     enum scene scene;
-    uint64_t away_ns; /* a data centre, and nobody writes */
+    uint64_t moves_every_ns; /* nodes change their addresses; 0: never */
+    uint64_t away_ns;        /* a data centre, and nobody writes */
 };
 
 static void draw_world(struct cluster_options *o, struct rng *rng, const struct settings *s,
@@ -522,6 +524,17 @@ static uint64_t duty_ns(const struct run *r)
            (r->faults.allowed[CF_slow_disk] ? 1000 * o->disk_max_ns : 0);
 }
 
+/* Nodes restart at other addresses. */
+static void draw_addresses(struct run *r, const struct settings *s, uint64_t seed)
+{
+    struct rng rng = rng_seeded(seed ^ 0x61646472657373);
+    bool wanted = s->canary ? s->canary == CLUSTER_CANARY_NO_LOCATE
+                            : !is_regression(seed) && !s->scene && rng_one_in(&rng, 4);
+    if (wanted && r->formed && !r->prompt && cf_any(&r->faults) &&
+        (r->scene == SCENE_NONE || r->scene == SCENE_REGISTERS))
+        r->moves_every_ns = (4000 + rng_below(&rng, 16000)) * CLUSTER_MS;
+}
+
 static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
 {
     struct rng rng = rng_seeded(seed ^ 0x72696e676c6574);
@@ -549,6 +562,7 @@ static void draw_run(struct run *r, const struct settings *s, uint64_t seed)
     draw_alters(r, s, seed);
     draw_truncations(r, s, seed);
     draw_scene(r, s, seed);
+    draw_addresses(r, s, seed);
     r->load.decided = r->scene == SCENE_NONE && !s->canary && !is_regression(seed);
     /* Without hints a batch that nobody was told of is mended by repairs alone; and who has a part
      * of it may be no owner any more before one comes. */
@@ -588,6 +602,8 @@ static void print_run(const struct run *r)
         printf("  repairs: every %" PRIu64 " ms, %" PRIu64 " bytes a second%s\n",
                o->config.repair_interval_ns / CLUSTER_MS, o->config.repair_bytes_s,
                o->config.hinted_handoff_enabled ? "" : ", no hints");
+    if (r->moves_every_ns)
+        printf("  addresses change every %" PRIu64 " ms\n", r->moves_every_ns / CLUSTER_MS);
     if (o->upgrades)
         printf("  programs are upgraded\n");
     if (o->config.clock_fail_ns)
@@ -775,6 +791,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     struct cf_faults faults;
     struct cc_corruption corruption;
     struct cmb_members members;
+    struct cad_moves moves;
     struct wl_mix *workloads = cluster_must(calloc(1, sizeof *workloads));
     draw_run(&r, s, seed);
     if (!s->quiet)
@@ -782,6 +799,8 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     fflush(stdout);
     cluster_world_init(w, &r.world, s->trace);
     w->on_fail = on_fail;
+    if (r.moves_every_ns)
+        cad_name_seeds(w);
     cl_init(&load, w, &r.load);
     wl_init(workloads, &load, &r.workloads);
     load.calm = is_calm(&r);
@@ -801,6 +820,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cf_begin(&faults, w, &load, &r.faults);
     cc_begin(&corruption, &faults, r.corrupt_every_ns);
     cmb_begin(&members, w, &load, &r.members);
+    cad_begin(&moves, &faults, r.moves_every_ns);
     wl_set_up(workloads);
     if (r.scene == SCENE_RECOVER)
         recover(w, &r, s, &load, &faults);
@@ -814,8 +834,10 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         safety_phase(w, &r, s);
     cl_stop(&load);
     cmb_stop(&members);
+    cad_stop(&moves);
     cf_heal(&faults);
     cc_finish(&corruption);
+    cad_check(w);
     ce_converge(w, &load, cf_harms_disks(&r.faults));
     if (!cluster_run_until(w, versions_are_known, NULL, 60 * CLUSTER_S))
         cluster_fail(w, "a member's version is not what its program speaks");

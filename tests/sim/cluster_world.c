@@ -19,17 +19,18 @@
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "node/cluster/fence_port.h"
+#include "node/cluster/log_history.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",           "early_ack",     "no_promise",  "no_repair",   "hints_dropped",
-    "tombstone",      "batchlog",      "index",       "silence",     "one_partition",
-    "repaired_early", "not_accepted",  "purge",       "void",        "reserved_time",
-    "local_serial",   "counted_twice", "view_update", "half_commit", "truncate",
-    "no_refetch",     "old_copy",      "old_epoch",   "pending",     "read_early",
+    "none",        "early_ack",   "no_promise", "no_repair",     "hints_dropped",  "tombstone",
+    "batchlog",    "index",       "silence",    "one_partition", "repaired_early", "not_accepted",
+    "purge",       "no_locate",   "void",       "reserved_time", "local_serial",   "counted_twice",
+    "view_update", "half_commit", "truncate",   "no_refetch",    "old_copy",       "old_epoch",
+    "pending",     "read_early",
 };
 
 void *cluster_must(void *p)
@@ -365,6 +366,7 @@ static int open_repl(struct cluster_node *node, const struct repl_initial *initi
     config.seeds = node->own_seeds ? node->own_seeds : w->seeds;
     config.seed_count = node->own_seeds ? node->own_seed_count : w->options.seeds;
     config.guest = node->guest;
+    config.replace = base_slice_str(node->replace ? node->replace : "");
     base_log_init(&node->log, BASE_LOG_TRACE, write_log);
     struct repl_ports ports = {
         .clock = &node->clock.base,
@@ -426,6 +428,8 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         rc = cat_schema_load(node->catalog, &initial.schema, err);
         if (rc == BASE_OK)
             rc = read_ring(node, initial.schema->epoch, &initial.ring, err);
+        if (rc == BASE_OK)
+            rc = nodei_log_history_load(node->catalog, initial.ring, err);
         if (rc == BASE_OK)
             rc = read_acceptor(node, &acceptor, err);
         if (rc == BASE_OK &&
@@ -524,6 +528,13 @@ void cluster_node_stop(struct cluster_node *node)
     trace_add(&w->trace, "stop", node->address, w->now_ns, 0, (struct base_slice){0});
     process_end(node, false);
     cluster_timestamps_close(node);
+}
+
+void cluster_node_move(struct cluster_node *node, const char *address)
+{
+    BASE_ASSERT(node->state == CLUSTER_NODE_DOWN);
+    snprintf(node->address, sizeof node->address, "%s", address);
+    node->addresses = base_slice_str(node->address);
 }
 
 void cluster_node_pause(struct cluster_node *node)
@@ -725,6 +736,8 @@ void cluster_world_change(struct cluster_world *w, const struct base_change *cha
     } else if (rc == BASE_OK) {
         rc = ring_state_advance(ring, schema_after->epoch, schema, schema_after, &ring_after, &err);
     }
+    if (rc == BASE_OK)
+        rc = repl_entry_record(ring, base_buf_view(&entry), ring_after);
     base_arena_fini(&arena);
     cat_close(node->catalog);
     node->catalog = NULL;

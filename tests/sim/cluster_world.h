@@ -86,6 +86,7 @@ enum cluster_canary {
     CLUSTER_CANARY_REPAIRED_EARLY, /* what a repair is about to compare is marked as repaired */
     CLUSTER_CANARY_NOT_ACCEPTED,   /* an acceptor forgets at a restart what it has accepted */
     CLUSTER_CANARY_PURGE,          /* deletions are forgotten although somebody has not seen them */
+    CLUSTER_CANARY_NO_LOCATE,      /* nodes do not tell each other their new addresses */
     CLUSTER_CANARY_VOID,           /* who was left out keeps the rows that it had */
     CLUSTER_CANARY_RESERVED_TIME,  /* a start continues at once from the durable timestamp limit */
     CLUSTER_CANARY_LOCAL_SERIAL,   /* two data centres change one register at LOCAL_SERIAL */
@@ -148,7 +149,9 @@ struct cluster_node {
     bool outside; /* not to be a member: not yet, or it has left */
     /* it reaches only those who are apart, too, whatever heals the links */
     bool apart;
-    bool lost; /* the others are to go on without it, whether it lives or not */
+    bool lost;           /* the others are to go on without it, whether it lives or not */
+    bool unreachable;    /* it can connect to others, but they cannot connect to it */
+    const char *replace; /* the member that it is to replace, or NULL */
     char address[32], dc[16], rack[16];
     const char *cluster_name;           /* NULL: "simulated" */
     const struct base_slice *own_seeds; /* NULL: the world's */
@@ -248,6 +251,8 @@ bool cluster_node_start(struct cluster_node *node, struct base_err *err);
 void cluster_node_kill(struct cluster_node *node, bool power);
 /* As after SIGTERM: repl_close when nothing is pending, then the store's close. */
 void cluster_node_stop(struct cluster_node *node);
+/* Gives a node that is down another address. The name nodeN:7000 always leads to node N. */
+void cluster_node_move(struct cluster_node *node, const char *address);
 void cluster_node_pause(struct cluster_node *node);
 void cluster_node_resume(struct cluster_node *node);
 static inline bool cluster_node_is_up(const struct cluster_node *node)

@@ -90,6 +90,13 @@ tests_unit_replication_gossip_clocks_test_SOURCES = tests/unit/replication/gossi
 tests_unit_replication_gossip_clocks_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_gossip_clocks_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/replication/metadata/identity_test
+TESTS += tests/unit/replication/metadata/identity_test
+tests_unit_replication_metadata_identity_test_SOURCES = tests/unit/replication/metadata/identity_test.c \
+	tests/unit/replication/metadata/log_lib.c tests/unit/replication/metadata/log_lib.h
+tests_unit_replication_metadata_identity_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_metadata_identity_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/replication/metadata/join_test
 TESTS += tests/unit/replication/metadata/join_test
 tests_unit_replication_metadata_join_test_SOURCES = tests/unit/replication/metadata/join_test.c tests/unit/replication/metadata/log_lib.c \

@@ -189,20 +189,6 @@ static void put_rows(size_t node)
         ck_assert_int_eq(put_row_of(node, key, BASE_CL_ALL), BASE_OK);
 }
 
-static bool is_refused(struct cluster_world *w, void *ctx)
-{
-    (void)w;
-    return repl_stage(((struct cluster_node *)ctx)->repl) == REPL_REFUSED;
-}
-
-static void expect_refused(size_t node, const char *text)
-{
-    struct cluster_node *n = &lw.w.nodes[node];
-    ck_assert_msg(cluster_run_until(&lw.w, is_refused, n, 60 * CLUSTER_S), "not refused: %s",
-                  repl_stage_text(n->repl));
-    ck_assert_msg(strstr(repl_stage_text(n->repl), text), "%s", repl_stage_text(n->repl));
-}
-
 /* Does this node's own store have any? */
 static bool has_rows(size_t node)
 {
@@ -339,7 +325,7 @@ START_TEST(a_dead_member_is_removed)
     ck_assert(has_rows(4));
     put_rows(1);
     log_start(3); /* it comes back, and hears of it */
-    expect_refused(3, "taken out of the cluster");
+    log_expect_refused(3, "taken out of the cluster");
     base_buf_fini(&bytes);
     log_world_end();
 }
@@ -354,39 +340,21 @@ START_TEST(names_and_directories_that_do_not_fit)
     log_run_until_all_serve(5 * CLUSTER_S);
     lw.w.nodes[2].cluster_name = "elsewhere";
     log_start(2);
-    expect_refused(2, "is of cluster \"simulated\", this node is configured for \"elsewhere\"");
+    log_expect_refused(2, "is of cluster \"simulated\", this node is configured for \"elsewhere\"");
     lw.w.nodes[3].host_id = lw.w.nodes[0].host_id;
     log_start(3);
-    expect_refused(3, "this data directory is a copy");
+    log_expect_refused(3, "this data directory is a copy");
     cluster_node_kill(&lw.w.nodes[1], false);
     lw.w.nodes[1].cluster_name = "elsewhere";
     log_start(1);
-    expect_refused(1, "this directory belongs to cluster \"simulated\"");
+    log_expect_refused(1, "this directory belongs to cluster \"simulated\"");
     log_world_end();
 }
 END_TEST
 
-static int put_copied(void *ctx, struct base_slice key, struct base_slice value)
-{
-    struct base_err err;
-    struct cat_pair pair = {.key = key, .value = value};
-    struct cat_catalog *to = ctx;
-    return to->ops->write(to, &pair, 1, &err);
-}
-
-static void copy_catalog(struct mem_catalog *from, struct mem_catalog *to)
-{
-    struct base_err err;
-    struct cat_catalog *a = mem_catalog_open(from), *b = mem_catalog_open(to);
-    ck_ok(a->ops->scan(a, (struct base_slice){0}, put_copied, b, &err), err);
-    cat_close(a);
-    cat_close(b);
-}
-
 static void move(size_t node, const char *address)
 {
-    snprintf(lw.w.nodes[node].address, sizeof lw.w.nodes[node].address, "%s", address);
-    lw.w.nodes[node].addresses = base_slice_str(lw.w.nodes[node].address);
+    cluster_node_move(&lw.w.nodes[node], address);
 }
 
 START_TEST(a_member_moves)
@@ -425,7 +393,7 @@ START_TEST(a_copy_that_moved_is_refused)
     log_start(2);
     log_run_until_all_serve(5 * CLUSTER_S);
     log_start(1);
-    expect_refused(1, "this data directory is a copy");
+    log_expect_refused(1, "this data directory is a copy");
     log_world_end();
 }
 END_TEST
@@ -440,7 +408,7 @@ static void copy_of_a_lone_node(bool original_moves)
     log_start(0);
     log_run_until_all_serve(20 * CLUSTER_S);
     cluster_node_kill(&lw.w.nodes[0], false);
-    copy_catalog(lw.w.nodes[0].disk_catalog, lw.w.nodes[1].disk_catalog);
+    log_copy_catalog(lw.w.nodes[0].disk_catalog, lw.w.nodes[1].disk_catalog);
     lw.w.nodes[1].host_id = lw.w.nodes[0].host_id;
     if (original_moves) /* later than it was copied: the copy does not know where it is */
         move(0, "10.0.0.99:7000");
@@ -451,7 +419,7 @@ static void copy_of_a_lone_node(bool original_moves)
     lw.w.nodes[1].own_seeds = seeds;
     lw.w.nodes[1].own_seed_count = original_moves;
     log_start(1);
-    expect_refused(1, "this data directory is a copy");
+    log_expect_refused(1, "this data directory is a copy");
     cluster_run(&lw.w, 5 * CLUSTER_S);
     ck_assert_int_eq(repl_stage(lw.w.nodes[0].repl), REPL_MEMBER);
     log_world_end();

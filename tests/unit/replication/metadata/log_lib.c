@@ -192,3 +192,34 @@ void log_isolate(size_t node, bool isolated)
             cluster_link(&lw.w, i, node)->blocked = isolated;
         }
 }
+
+static int put_copied(void *ctx, struct base_slice key, struct base_slice value)
+{
+    struct base_err err;
+    struct cat_pair pair = {.key = key, .value = value};
+    struct cat_catalog *to = ctx;
+    return to->ops->write(to, &pair, 1, &err);
+}
+
+void log_copy_catalog(struct mem_catalog *from, struct mem_catalog *to)
+{
+    struct base_err err;
+    struct cat_catalog *a = mem_catalog_open(from), *b = mem_catalog_open(to);
+    ck_ok(a->ops->scan(a, (struct base_slice){0}, put_copied, b, &err), err);
+    cat_close(a);
+    cat_close(b);
+}
+
+static bool is_refused(struct cluster_world *w, void *ctx)
+{
+    (void)w;
+    return repl_stage(((struct cluster_node *)ctx)->repl) == REPL_REFUSED;
+}
+
+void log_expect_refused(size_t node, const char *text)
+{
+    struct cluster_node *n = &lw.w.nodes[node];
+    ck_assert_msg(cluster_run_until(&lw.w, is_refused, n, 60 * CLUSTER_S), "not refused: %s",
+                  repl_stage_text(n->repl));
+    ck_assert_msg(strstr(repl_stage_text(n->repl), text), "%s", repl_stage_text(n->repl));
+}

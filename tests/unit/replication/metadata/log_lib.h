@@ -53,5 +53,8 @@ void log_run_until_even(uint64_t max_ns);
 bool log_has_keyspace(size_t node, const char *name);
 uint64_t log_epoch(size_t node);
 void log_isolate(size_t node, bool isolated); /* from all others, both ways */
+void log_copy_catalog(struct mem_catalog *from, struct mem_catalog *to);
+/* Runs until the node is REFUSED, and requires `text` in the reason. */
+void log_expect_refused(size_t node, const char *text);
 
 #endif

@@ -118,6 +118,7 @@ START_TEST(multi_column_view_conditions_wait)
         log_start(i);
     }
     log_run_until_all_serve(5 * CLUSTER_S);
+    log_run_until_even(5 * CLUSTER_S);
     log_run_until_done(log_create(1, "lab"));
     struct base_change what =
         make_create_table(repl_schema(lw.w.nodes[1].repl),
@@ -145,6 +146,7 @@ START_TEST(transactional_tables_wait)
         log_start(i);
     }
     log_run_until_all_serve(5 * CLUSTER_S);
+    log_run_until_even(5 * CLUSTER_S);
     struct log_change *c = log_create(1, "lab");
     log_run_until_done(c);
     ck_assert_int_eq(make_transactional(1), BASE_E_INVALID);

@@ -1,0 +1,142 @@
+/* Resolution of the seeds that are host names. A name may resolve late, change, or stand for
+ * several nodes, this one among them (a headless service on Kubernetes, a service of Docker
+ * Compose).
+ *
+ * getaddrinfo blocks and cannot be interrupted, so each lookup runs on a detached thread. The
+ * thread and the loop share one `struct nodei_seeds`, and whichever releases it last frees it. */
+#include "node/cluster/seeds.h"
+
+#include <netdb.h>
+#include <stdio.h>
+
+#include "node/cluster/cluster.h"
+#include "node/os/os.h"
+#include "replication/replication.h"
+
+#define POLL_NS UINT64_C(100000000)
+#define INTERVAL_NS UINT64_C(1000000000)
+enum { NAMES_MAX = 64, STACK_SIZE = 512 * 1024 };
+
+struct name {
+    char host[64];
+    uint16_t port;
+};
+struct nodei_seeds {
+    struct name names[NAMES_MAX];
+    size_t name_count;
+    _Atomic int refs; /* 2 while a lookup runs, which then owns `addresses` */
+    char addresses[REPL_RESOLVED_SEEDS_MAX][RING_ADDRESS_LEN_MAX + 1];
+    size_t address_count;
+    /* The loop's own: */
+    struct nodei_cluster *cluster;
+    struct net_timer timer;
+    bool awaits_lookup;
+};
+
+static void resolve_name(struct nodei_seeds *s, const struct name *name)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct addrinfo *list;
+    if (getaddrinfo(name->host, NULL, &hints, &list) != 0)
+        return;
+    for (const struct addrinfo *a = list; a && s->address_count < REPL_RESOLVED_SEEDS_MAX;
+         a = a->ai_next) {
+        char host[64];
+        if (getnameinfo(a->ai_addr, a->ai_addrlen, host, sizeof host, NULL, 0, NI_NUMERICHOST) == 0)
+            snprintf(s->addresses[s->address_count++], sizeof s->addresses[0],
+                     a->ai_family == AF_INET6 ? "[%s]:%u" : "%s:%u", host, name->port);
+    }
+    freeaddrinfo(list);
+}
+
+static void resolve_all(struct nodei_seeds *s)
+{
+    s->address_count = 0;
+    for (size_t i = 0; i < s->name_count; i++)
+        resolve_name(s, &s->names[i]);
+}
+
+static void publish_addresses(const struct nodei_seeds *s)
+{
+    struct base_slice addresses[REPL_RESOLVED_SEEDS_MAX];
+    for (size_t i = 0; i < s->address_count; i++)
+        addresses[i] = base_slice_str(s->addresses[i]);
+    repl_set_resolved_seeds(s->cluster->repl, addresses, s->address_count);
+}
+
+static void release(struct nodei_seeds *s)
+{
+    if (atomic_fetch_sub(&s->refs, 1) == 1)
+        free(s);
+}
+
+static void *run_lookup(void *ctx)
+{
+    resolve_all(ctx);
+    release(ctx);
+    return NULL;
+}
+
+static bool start_lookup(struct nodei_seeds *s)
+{
+    pthread_t thread;
+    atomic_store(&s->refs, 2);
+    if (nodei_thread_start(&thread, "ringlet-seeds", STACK_SIZE, run_lookup, s) != 0) {
+        atomic_store(&s->refs, 1);
+        return false;
+    }
+    pthread_detach(thread);
+    return true;
+}
+
+static void on_timer(struct net_timer *timer)
+{
+    struct nodei_seeds *s = BASE_CONTAINER(timer, struct nodei_seeds, timer);
+    if (!s->awaits_lookup) {
+        s->awaits_lookup = repl_needs_seeds(s->cluster->repl) && start_lookup(s);
+    } else if (atomic_load(&s->refs) == 1) {
+        s->awaits_lookup = false;
+        publish_addresses(s);
+    }
+    net_loop_arm(s->cluster->loop, timer, s->awaits_lookup ? POLL_NS : INTERVAL_NS);
+}
+
+int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *seeds, size_t count,
+                     struct base_err *err)
+{
+    struct nodei_seeds *s = cluster->seeds = calloc(1, sizeof *s);
+    if (!s)
+        return base_err_no_memory(err, "seeds");
+    s->cluster = cluster;
+    s->timer.fired = on_timer;
+    atomic_init(&s->refs, 1);
+    for (size_t i = 0; i < count && s->name_count < NAMES_MAX; i++) {
+        char text[RING_ADDRESS_LEN_MAX + 1];
+        struct name *name = &s->names[s->name_count];
+        snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(seeds[i]));
+        s->name_count += net_address_parse(text, name->host, &name->port, NULL) == BASE_OK &&
+                         !net_address_is_numeric(name->host) &&
+                         !net_address_is_loopback(name->host) &&
+                         strcmp(text, cluster->address) != 0;
+    }
+    if (s->name_count && repl_ring(cluster->repl)->member_count == 0) {
+        resolve_all(s);
+        publish_addresses(s);
+    }
+    return BASE_OK;
+}
+
+void nodei_seeds_watch(struct nodei_cluster *cluster)
+{
+    if (cluster->seeds && cluster->seeds->name_count)
+        net_loop_arm(cluster->loop, &cluster->seeds->timer, 0);
+}
+
+void nodei_seeds_close(struct nodei_cluster *cluster)
+{
+    if (!cluster->seeds)
+        return;
+    net_loop_disarm(cluster->loop, &cluster->seeds->timer);
+    release(cluster->seeds);
+    cluster->seeds = NULL;
+}

@@ -1,0 +1,19 @@
+/* Resolution of the seeds that are host names (repl_set_resolved_seeds). */
+#ifndef NODE_CLUSTER_SEEDS_H
+#define NODE_CLUSTER_SEEDS_H
+
+#include "base/bytes.h"
+
+struct nodei_cluster;
+
+/* Remembers those of `seeds` (HOST:PORT, copied) that are names. cluster->repl must be open and the
+ * loop not yet running. If the node is in no cluster, resolves them at once, which may block: it
+ * must not form a cluster before it has asked all of their addresses. Returns NOMEM on failure. */
+BASE_MUST int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *seeds,
+                               size_t count, struct base_err *err);
+/* On the loop: begins to resolve the names periodically, whenever replication needs seeds. */
+void nodei_seeds_watch(struct nodei_cluster *cluster);
+/* Does not wait for a lookup in progress. */
+void nodei_seeds_close(struct nodei_cluster *cluster);
+
+#endif

@@ -1,0 +1,265 @@
+/* Finding members that have restarted at other addresses (docs/decisions/0048).
+ *
+ * While some member is down, this node periodically exchanges LOCATE with the seeds, with one live
+ * member, and with whoever listens at the recorded addresses of the missing members. Both sides
+ * send their own address and their routes (replication/core/addresses.h). Once a majority of the
+ * voters reach each other, every member that has moved records its address in the log (join.c).
+ *
+ * Invariants:
+ *  1. A route is learned only for a member that is down, so a copy of a running node's directory
+ *     cannot divert that node's traffic.
+ *  2. A member's own statement replaces any route. Hearsay must be of a later generation.
+ *  3. Nothing is sent while all members are up. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "replication/core/addresses.h"
+#include "replication/gossip/gossip.h"
+#include "replication/metadata/join_private.h"
+#include "replication/metadata/metadata_private.h"
+#include "replication/replication.h"
+
+#define PROBES_MAX 4 /* recorded addresses that one round tries */
+#define CALLS_MAX (2 * (REPLI_SEEDS_MAX + REPL_RESOLVED_SEEDS_MAX))
+#define BODY_LEN_MAX ((size_t)1 << 20)
+#define TIMEOUT_NS UINT64_C(3000000000)
+#define QUICK_ROUNDS 8         /* four to a gossip interval, after a start or news */
+#define MEMBERS_PER_INTERVAL 8 /* larger clusters have longer rounds, to spare the seeds */
+
+struct repli_locator {
+    struct repli_call calls[CALLS_MAX];
+    struct repli_timer round;
+    unsigned quick_rounds;
+    size_t next_probe; /* an index into the members */
+};
+
+static struct repl_peer_info get_peer(const struct repl *repl, struct base_uuid host_id)
+{
+    struct repl_peer_info info = {0};
+    repli_gossip_get(repl, host_id, &info);
+    return info;
+}
+
+static bool is_missing(const struct repl *repl, const struct ring_member *member)
+{
+    return !member->gone && !get_peer(repl, member->host_id).alive;
+}
+
+bool repl_needs_seeds(const struct repl *repl)
+{
+    for (size_t i = 0; !repli_is_guest(repl) && i < repl->ring->member_count; i++)
+        if (is_missing(repl, &repl->ring->members[i]))
+            return true;
+    return repl->ring->member_count == 0;
+}
+
+static void schedule_round(struct repl *repl)
+{
+    struct repli_locator *l = repl->locator;
+    uint64_t interval = repl->config.gossip_interval_ns;
+    if (!repl->started || repl->closing || repl->ring->member_count < 2)
+        return;
+    uint64_t due =
+        repli_now(repl) + (l->quick_rounds
+                               ? interval / 4
+                               : interval * (2 + repl->ring->member_count / MEMBERS_PER_INTERVAL));
+    if (!repli_timer_is_armed(&l->round) || due < l->round.due_ns)
+        repli_timer_arm(repl, &l->round, due);
+}
+
+/* Bodies, the same in both directions. */
+
+static int put_route(struct base_buf *body, struct base_uuid host_id, uint32_t generation,
+                     struct base_slice address)
+{
+    int rc = base_buf_put(body, host_id.b, sizeof host_id.b);
+    if (rc == BASE_OK)
+        rc = base_buf_put_varint(body, generation);
+    return rc == BASE_OK ? base_buf_put_bytes(body, address) : rc;
+}
+
+static int put_body(const struct repl *repl, struct base_buf *body)
+{
+    struct repli_seed_card own = repli_seed_card_own(repl);
+    struct base_buf card;
+    base_buf_init(&card, 1024);
+    int rc = repli_seed_card_put(&card, &own);
+    if (rc == BASE_OK)
+        rc = base_buf_put_bytes(body, base_buf_view(&card));
+    base_buf_fini(&card);
+    if (rc == BASE_OK && repli_join_owns_host_id(repl))
+        rc = put_route(body, repl->config.host_id, repl->config.generation, repl->own_address);
+    for (size_t i = 0; rc == BASE_OK && i < repl->route_count; i++)
+        rc = put_route(body, repl->routes[i].host_id, repl->routes[i].generation,
+                       base_slice_str(repl->routes[i].address));
+    return rc;
+}
+
+static void learn_route(struct repl *repl, const struct ring_member *member, uint32_t generation,
+                        struct base_slice address, bool is_hearsay)
+{
+    const struct repli_route *route = repli_route_find(repl, member->host_id);
+    struct repl_peer_info peer = get_peer(repl, member->host_id);
+    if (peer.alive || (is_hearsay && (generation < peer.generation ||
+                                      (route && generation <= route->generation))))
+        return;
+    if (base_slice_equal(address, route ? base_slice_str(route->address) : member->address)) {
+        if (route)
+            repli_route_set(repl, member, generation, address);
+        return;
+    }
+    char id[37];
+    base_uuid_print(member->host_id, id);
+    base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: node %s has moved to %.*s", id,
+              BASE_SLICE_ARG(address));
+    repli_route_set(repl, member, generation, address);
+    repli_gossip_probe(repl, member->host_id);
+    repl->locator->quick_rounds = QUICK_ROUNDS;
+    schedule_round(repl);
+}
+
+/* Returns false if the body is malformed. */
+static bool take_body(struct repl *repl, const struct base_message *message)
+{
+    struct base_reader in = base_reader(message->body);
+    struct base_slice bytes, address;
+    struct repli_seed_card card;
+    if (!base_get_bytes(&in, &bytes) || !repli_seed_card_get(bytes, &card) ||
+        !ring_address_is_valid(card.address))
+        return false;
+    if (!repli_cluster_is_ours(repl, card.cluster_id)) {
+        repli_form_contacted(repl, message, &card);
+        return true;
+    }
+    /* A member that joined while this node was away may be its only contact. */
+    if (ring_member_find(repl->ring, message->sender) < 0 && !repli_divergence_check(repl, message))
+        repli_learner_follow(repl, (struct repli_peer){message->sender, card.address},
+                             message->epoch);
+    while (base_reader_left(&in)) {
+        struct base_uuid host_id;
+        uint64_t generation;
+        if (!base_get_raw(&in, sizeof host_id.b, &bytes) || !base_get_varint(&in, &generation) ||
+            generation > UINT32_MAX || !base_get_bytes(&in, &address) ||
+            !ring_address_is_valid(address))
+            return false;
+        memcpy(host_id.b, bytes.data, sizeof host_id.b);
+        int member = ring_member_find(repl->ring, host_id);
+        if (member >= 0)
+            learn_route(repl, &repl->ring->members[member], (uint32_t)generation, address,
+                        !base_uuid_equal(host_id, message->sender));
+    }
+    return true;
+}
+
+static void locator_handle(struct repl *repl, struct repl_inbound *in)
+{
+    struct base_buf body;
+    base_buf_init(&body, BODY_LEN_MAX);
+    int rc = take_body(repl, &in->message) ? put_body(repl, &body) : BASE_E_CORRUPT;
+    if (rc == BASE_OK)
+        repli_reply(repl, in, base_buf_view(&body));
+    else
+        repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
+    base_buf_fini(&body);
+}
+
+/* Rounds. */
+
+static void peer_responded(struct repl *repl, struct repli_call *call, int rc,
+                           const struct base_message *reply)
+{
+    (void)call;
+    if (rc == BASE_OK)
+        (void)take_body(repl, reply);
+}
+
+static void exchange(struct repl *repl, struct repli_peer peer, const struct base_buf *body)
+{
+    struct repli_call *call = repl->locator->calls, *end = call + CALLS_MAX;
+    while (call < end && call->pending)
+        call++;
+    if (call == end || (base_uuid_equal(peer.host_id, (struct base_uuid){{0}}) &&
+                        base_slice_equal(peer.address, repl->own_address)))
+        return;
+    call->done = peer_responded;
+    repli_call_start(repl, call, peer, REPL_LANE_GOSSIP, REPL_VERB_LOCATE, base_buf_view(body),
+                     TIMEOUT_NS);
+}
+
+static void run_round(struct repl *repl, const struct base_buf *body)
+{
+    struct repli_locator *l = repl->locator;
+    const struct ring_state *ring = repl->ring;
+    size_t count = ring->member_count,
+           first = (size_t)(base_random_u64(repl->ports.random) % count);
+    for (size_t i = 0; i < repli_seed_count(repl); i++)
+        exchange(repl, (struct repli_peer){.address = repli_seed_address(repl, i)}, body);
+    for (size_t i = 0; i < count; i++) {
+        struct repli_peer peer = repli_member_peer(repl, (first + i) % count);
+        if (!repli_is_self(repl, peer.host_id) && get_peer(repl, peer.host_id).alive) {
+            exchange(repl, peer, body);
+            break;
+        }
+    }
+    for (size_t i = 0, probes = 0; i < count && probes < PROBES_MAX; i++) {
+        const struct ring_member *member = &ring->members[l->next_probe++ % count];
+        if (!is_missing(repl, member))
+            continue;
+        exchange(repl, (struct repli_peer){.address = member->address}, body);
+        probes++;
+    }
+}
+
+static void round_fired(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_locator *l = repl->locator;
+    struct base_buf body;
+    (void)timer;
+    if (repl->is_refused || repl->draining || repl_stage(repl) == REPL_LEFT)
+        return;
+    l->quick_rounds -= l->quick_rounds > 0;
+    base_buf_init(&body, BODY_LEN_MAX);
+    if (repl_needs_seeds(repl) && put_body(repl, &body) == BASE_OK)
+        run_round(repl, &body);
+    base_buf_fini(&body);
+    schedule_round(repl);
+}
+
+/* The subsystem. */
+
+static void locator_schedule(struct repl *repl)
+{
+    if (repl->locator)
+        schedule_round(repl);
+}
+
+static int locator_open(struct repl *repl, struct base_err *err)
+{
+    if (repli_is_guest(repl))
+        return BASE_OK;
+    repl->locator = calloc(1, sizeof *repl->locator);
+    if (!repl->locator)
+        return base_err_no_memory(err, "cluster");
+    repl->locator->round.fired = round_fired;
+    repl->locator->quick_rounds = QUICK_ROUNDS;
+    return BASE_OK;
+}
+
+static void locator_close(struct repl *repl)
+{
+    struct repli_locator *l = repl->locator;
+    if (!l)
+        return;
+    repli_timer_disarm(repl, &l->round);
+    for (size_t i = 0; i < CALLS_MAX; i++)
+        repli_call_cancel(repl, &l->calls[i]);
+    free(l);
+    repl->locator = NULL;
+}
+
+const struct repli_part repli_locator_part = {
+    .open = locator_open,
+    .start = locator_schedule,
+    .close = locator_close,
+    .handle = locator_handle,
+    .on_epoch = locator_schedule,
+};
