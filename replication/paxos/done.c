@@ -181,7 +181,7 @@ static bool end_all(struct repl *repl, struct base_slice entries, bool have_writ
         struct base_slice id, pkey;
         struct base_uuid table_id;
         uint64_t ballot;
-        uint8_t written;
+        uint8_t written = 0;
         sound = base_get_u64le(&in, &ballot) && base_get_u8(&in, &written) &&
                 base_get_raw(&in, 16, &id) && base_get_bytes(&in, &pkey) && pkey.len >= 10 &&
                 ballot < INT64_MAX;

@@ -313,6 +313,9 @@ repli_vote_counts repli_vote_agreed, repli_vote_shown, repli_vote_may_agree, rep
 repli_vote_counts repli_vote_shown_all;
 bool repli_poll_is_met(const struct repl *repl, const struct repli_poll *poll,
                        const struct repli_need *need, repli_vote_counts *counts);
+/* Returns whether the client's level needs every replica of the cluster or of a data centre. A read
+ * at ONE or LOCAL_ONE must then see the write, although it does not wait for accepted values. */
+bool repli_poll_level_needs_all(const struct repl *repl, const struct repli_poll *poll);
 /* Of those who have promised: who has accepted the greatest ballot, if that is not known to be
  * over; and the last that is. */
 const struct repli_vote *repli_poll_find(struct repli_poll *poll, uint64_t *done);

@@ -202,6 +202,39 @@ bool repli_poll_is_met(const struct repl *repl, const struct repli_poll *r,
            side_is_met(repl, r, need, &move->to, counts);
 }
 
+static bool is_any_vote(const struct repli_vote *vote)
+{
+    (void)vote;
+    return true;
+}
+
+/* `dc` is NULL except at EACH_QUORUM. */
+static bool needs_all(const struct repl *repl, const struct repli_poll *r,
+                      const struct ring_set *side, const struct base_slice *dc)
+{
+    const unsigned count = count_side(repl, r, &r->level, side, dc, is_any_vote);
+    return count > 0 && count <= repli_required(repl, &r->level, r->placement, r->range, side, dc);
+}
+
+static bool side_needs_all(const struct repl *repl, const struct repli_poll *r,
+                           const struct ring_set *side)
+{
+    if (!r->level.each_dc)
+        return needs_all(repl, r, side, NULL);
+    for (size_t i = 0; i < r->placement->dc_count; i++)
+        if (needs_all(repl, r, side, &r->placement->dcs[i].dc))
+            return true;
+    return false;
+}
+
+bool repli_poll_level_needs_all(const struct repl *repl, const struct repli_poll *r)
+{
+    const struct ring_move *move = r->range->move;
+    if (!move)
+        return side_needs_all(repl, r, &r->range->write);
+    return side_needs_all(repl, r, &move->from) || side_needs_all(repl, r, &move->to);
+}
+
 const struct repli_vote *repli_poll_find(struct repli_poll *r, uint64_t *done)
 {
     const struct repli_vote *last = NULL;

@@ -8,6 +8,8 @@
  *     the client is answered; the mutation is written as any other one is, hints included; and when
  *     a majority has it, the replicas hear that the round is done.
  *
+ * If the client's level promises the mutation to reads at ONE, the answer follows the write.
+ *
  * Invariants:
  *  1. A majority is what poll.c says.
  *  2. An ACCEPT goes out only with a majority's promises for its ballot, and carries the accepted
@@ -416,8 +418,9 @@ static void level_write_done(struct repl_write *write)
     free(w);
 }
 
-/* Our value is chosen, but too few replicas have accepted it for the client's level. A replica
- * refuses a ballot after a restart or after a promise to a competitor, but still takes a write. */
+/* Answers the client once our chosen value is written at its level. This is needed if reads at ONE
+ * must see the value, or if too few replicas have accepted it: a replica refuses a ballot after a
+ * restart or after a promise to a competitor, but still takes a write. */
 static void write_at_level(struct repl *repl, struct repli_proposal *p)
 {
     struct repli_value value;
@@ -444,7 +447,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
 static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
     write_chosen(repl, p);
-    if (p->write && p->own && level_met) {
+    if (p->write && p->own && level_met && !repli_poll_level_needs_all(repl, &p->poll)) {
         p->write->outcome.required = p->poll.serial.required;
         p->write->outcome.received = repli_poll_count(&p->poll, REPLI_VOTE_AGREED);
         end(repl, p, BASE_OK);

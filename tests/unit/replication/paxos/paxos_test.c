@@ -117,6 +117,28 @@ static void slow_links(struct cluster_options *o)
     o->config.conditional_timeout_ns = 20 * CLUSTER_S;
 }
 
+/* Reads at ONE do not wait for accepted values, so every replica must have written the value. */
+START_TEST(level_of_all_replicas_is_written_before_the_answer)
+{
+    static const struct {
+        unsigned rf;
+        int level;
+    } cases[] = {
+        {3, BASE_CL_ALL}, {3, BASE_CL_THREE}, {2, BASE_CL_QUORUM}, {2, BASE_CL_LOCAL_QUORUM}};
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = cases[_i].rf, .rf = cases[_i].rf});
+    wt_start_all();
+    for (int k = 0; k < 10; k++) {
+        begin_cas(&t, 0, k, NULL, "a", cases[_i].level);
+        ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
+        for (size_t node = 0; node < cases[_i].rf; node++)
+            ck_assert_str_eq(wt_get(node, k, 1), "a");
+        wt_write_fini(&t);
+    }
+    wt_end();
+}
+END_TEST
+
 /* Requests with the same values and the same timestamp are still different requests. */
 START_TEST(identical_proposals_have_one_winner)
 {
@@ -294,6 +316,8 @@ START_TEST(member_leaves)
     enum { WRITES = 20 };
     static struct wt_write t[WRITES];
     static char last[WRITES][16];
+    /* A write of unknown outcome that a minority has accepted may take effect after a read. */
+    char undecided[WRITES][16] = {0};
     struct base_buf topology;
     wt_init(&(struct wt_options){.nodes = 5, .rf = 3, .seed = (uint64_t)_i + 1, .tune = slow_log});
     wt_start_all();
@@ -323,11 +347,15 @@ START_TEST(member_leaves)
             ck_assert_msg(rc == BASE_OK || rc == BASE_E_UNKNOWN, "%s", wt_outcome.err.text);
             snprintf(last[k], sizeof last[k], "%s",
                      rc == BASE_OK ? next : wt_look(1, k, BASE_CL_SERIAL));
+            snprintf(undecided[k], sizeof undecided[k], "%s", next);
             wt_write_fini(&t[k]);
         }
     }
-    for (int k = 0; k < WRITES; k++)
-        ck_assert_str_eq(wt_look(1, k, BASE_CL_SERIAL), last[k]);
+    for (int k = 0; k < WRITES; k++) {
+        const char *value = wt_look(1, k, BASE_CL_SERIAL);
+        if (strcmp(value, undecided[k]) != 0)
+            ck_assert_str_eq(value, last[k]);
+    }
     base_buf_fini(&topology);
     wt_end();
 }
@@ -475,6 +503,7 @@ int main(void)
     tcase_add_test(hand, one_after_the_other);
     tcase_add_test(hand, two_exchanges);
     tcase_add_test(hand, level_all_after_a_restart);
+    tcase_add_loop_test(hand, level_of_all_replicas_is_written_before_the_answer, 0, 4);
     tcase_add_loop_test(hand, identical_proposals_have_one_winner, 0, 10);
     TCase *races = tcase_create("races");
     tcase_set_timeout(races, 120);
