@@ -407,6 +407,9 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
         return rc;
     if (info.partition_count > 0)
         rc = lsmi_sstable_open(store, c->id, c->index, &c->sstable, err);
+    /* An unreadable output must not stop the job: the inputs are intact, so it can be retried. */
+    if (rc == BASE_E_CORRUPT)
+        return base_err_wrap(err, BASE_E_IO, "open the output");
     if (rc == BASE_OK)
         c->job.phase = LSMI_COMMIT;
     return rc;

@@ -84,6 +84,29 @@ END_TEST
 
 /* The disk fails. */
 
+/* Fails each read of a compaction in turn, including those of its own output. */
+START_TEST(test_compaction_resumes_after_read_error)
+{
+    for (uint64_t k = 0, hits = 1; hits; k++) {
+        struct store_tables w;
+        store_tables_init(&w, 5);
+        store_tables_open(&w);
+        for (uint64_t key = 0; key < 2; key++) {
+            store_put(&w, key, 1, "value");
+            ck_assert_int_eq(lsm_flush(w.s.store, w.table, NULL, &w.s.err), BASE_OK);
+        }
+        sim_fs_fail(w.s.fs, SIM_FS_READ, k, 2, BASE_E_IO); /* A read is attempted twice. */
+        int rc = lsm_compact(w.s.store, w.table, NULL, &w.s.err);
+        hits = sim_fs_clear_faults(w.s.fs);
+        if (rc != BASE_OK)
+            rc = lsm_compact(w.s.store, w.table, NULL, &w.s.err);
+        ck_assert_msg(rc == BASE_OK, "read %d: %s", (int)k, w.s.err.text);
+        store_tables_die(&w, false);
+        store_tables_fini(&w);
+    }
+}
+END_TEST
+
 START_TEST(test_failed_sync_stops)
 {
     struct store_tables w;
@@ -221,6 +244,7 @@ int main(void)
     tcase_add_loop_test(tc, test_power_cut, 0, 2);
     tcase_add_test(tc, test_kill);
     tcase_add_test(tc, test_failed_sync_stops);
+    tcase_add_test(tc, test_compaction_resumes_after_read_error);
     tcase_add_test(tc, test_no_space);
     tcase_add_test(tc, test_failing_flush);
     suite_add_tcase(suite, tc);
