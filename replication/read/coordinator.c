@@ -296,6 +296,20 @@ static bool await_liveness(struct read_state *s)
     return pending;
 }
 
+/* Ends a page whose last round was STALE when its deadline passed. Replicas also return STALE just
+ * to restart a round, so a client is told STALE only if its metadata really is outdated. */
+static void end_stale_page(struct read_state *s)
+{
+    const struct repl *repl = s->repl;
+    struct repl_read *read = s->read;
+    if (!is_clients(read) || repl->reads->heard_epoch > repl_epoch(repl) ||
+        base_schema_table_by_id(repl->schema, read->table->id) != read->table)
+        page_end(s, BASE_E_STALE);
+    else
+        page_end(s, base_err_wrap(&read->outcome.err, BASE_E_TIMEOUT,
+                                  "Operation timed out while the read was being repeated"));
+}
+
 static void epoch_waited(struct repl *repl, struct repli_timer *timer)
 {
     struct read_state *s = BASE_CONTAINER(timer, struct read_state, timer);
@@ -303,7 +317,7 @@ static void epoch_waited(struct repl *repl, struct repli_timer *timer)
     if (s->waiting)
         repli_timer_arm_after(repl, timer, AGAIN_NS);
     else if (repli_now(repl) >= s->deadline_ns)
-        page_end(s, BASE_E_STALE);
+        end_stale_page(s);
     else
         round_begin(s);
 }
@@ -342,6 +356,10 @@ static void round_failed(struct read_state *s, int rc)
     struct repl *repl = s->repl;
     if (rc == BASE_E_BUSY) {
         wait_for_healing(s);
+        return;
+    }
+    if (rc == BASE_E_STALE && repli_now(repl) >= s->deadline_ns) {
+        end_stale_page(s);
         return;
     }
     if ((rc != BASE_E_STALE && !retry_unavailable(s, rc)) || repli_now(repl) >= s->deadline_ns) {
@@ -641,9 +659,17 @@ static void reads_handle(struct repl *repl, struct repl_inbound *in)
         repli_replica_read_handle(repl, in);
 }
 
+static void reads_heard_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
+{
+    (void)who;
+    if (epoch > repl->reads->heard_epoch)
+        repl->reads->heard_epoch = epoch;
+}
+
 const struct repli_part repli_reads_part = {
     .open = reads_open,
     .close = reads_close,
     .handle = reads_handle,
     .on_epoch = reads_on_epoch,
+    .heard_epoch = reads_heard_epoch,
 };

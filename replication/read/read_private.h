@@ -282,6 +282,7 @@ struct repli_reads {
     struct repl_inbound *early_copies; /* that wait for older writes, or for the throttle */
     uint64_t copies_from_ns;           /* the throttle: none is answered before */
     struct repli_timer copies_timer;
+    uint64_t heard_epoch; /* the greatest epoch that any peer has reported */
 };
 /* Keyspace's placement and the level's need under our snapshot. STALE, INVALID, UNAVAILABLE (no
  * placement), NOMEM. */
