@@ -257,12 +257,13 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     page_end(range, rc, more);
 }
 
-/* STALE and BUSY make the caller ask for the page once more. What has been taken off the queue
- * for this one would be missing then: it is handed out instead, and the rest asked again for the
- * next page. */
+/* Before the deadline the caller may ask for a failed page again, and the subranges that have
+ * already left the queue would then be missing. They are therefore returned as a short page, and
+ * the next page repeats the subrange that failed. */
 static void page_fail(struct repli_range *range, int rc)
 {
-    if ((rc == BASE_E_STALE || rc == BASE_E_BUSY) && range->end.len)
+    const bool is_final = rc == BASE_E_TIMEOUT && repli_now(range->repl) >= range->deadline_ns;
+    if (range->end.len && !is_final)
         page_finish(range, true, 0);
     else
         page_end(range, rc, false);

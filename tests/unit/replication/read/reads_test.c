@@ -240,6 +240,27 @@ START_TEST(a_stale_replica_does_not_pass_a_filter)
 }
 END_TEST
 
+/* A failed page may be repeated, so it must not swallow the subranges that were already read. */
+START_TEST(a_range_read_returns_what_precedes_a_failure)
+{
+    const struct rw_options options = {.nodes = 5, .rf = 1, .tokens = 1};
+    unsigned pages = 0;
+    for (size_t dead = 1; dead < options.nodes; dead++) {
+        struct rw_result r;
+        rw_init(&world, &options, 6);
+        rw_alive(&world, dead, false);
+        for (uint32_t p = 0; p < LIB_PARTITIONS; p++)
+            rw_put_row(&world, rw_replicas_of(&world, lib_pkey(p)), p, 0, "live@3 4=x@3");
+        struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
+        rw_read(&world, 0, &cmd, BASE_CL_ONE, 100, &r);
+        pages += r.pages;
+        rw_expect_failure(&r, BASE_E_UNAVAILABLE, "Cannot achieve");
+        rw_fini(&world);
+    }
+    ck_assert_uint_gt(pages, 0);
+}
+END_TEST
+
 START_TEST(a_slow_replica_is_passed_over)
 {
     struct rw_result r;
@@ -679,6 +700,7 @@ int main(void)
     tcase_add_test(tc, no_read_is_short);
     tcase_add_test(tc, a_stale_replica_does_not_pass_a_filter);
     tcase_add_test(tc, a_slow_replica_is_passed_over);
+    tcase_add_test(tc, a_range_read_returns_what_precedes_a_failure);
     tcase_add_test(tc, a_dead_replica_is_replaced_or_missed);
     tcase_add_test(tc, a_damaged_replica_is_named_or_replaced);
     tcase_add_test(tc, replies_may_be_garbage);
