@@ -458,6 +458,7 @@ enum repl_answer repli_views_submit(struct repl *repl, struct repl_store_op *op)
     if (w->ahead || run(repl, w) == REPL_PENDING)
         return REPL_PENDING;
     end(repl, w);
+    run_ready(repl); /* A store that answers at once may have woken writes that queued behind. */
     return REPL_DONE;
 }
 
