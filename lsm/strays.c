@@ -68,13 +68,14 @@ static int look(struct lsm_table *table, int64_t after, int64_t upto, bool *foun
     cmd.token_after = after;
     cmd.token_upto = upto;
     cmd.slices = base_slices_all;
-    int rc = lsm_read(table, &cmd, true, NULL, 0, NULL, &source, err);
+    int rc = lsm_read_salvaged(table, &cmd, NULL, &source, err);
     if (rc == BASE_OK) {
         rc = source->ops->partition(source, &partition, err);
         source->ops->close(source);
     }
-    /* A fenced range may hold rows. */
-    *found = rc == BASE_E_CORRUPT || (rc == BASE_OK && partition.pkey.len > 0);
+    /* A corrupt file may hold rows until it is salvaged. Its fence does not count after that: the
+     * node may be unable to heal it before the rows are discarded. */
+    *found = rc == BASE_E_CORRUPT || rc == BASE_E_BUSY || (rc == BASE_OK && partition.pkey.len > 0);
     return *found ? BASE_OK : rc;
 }
 

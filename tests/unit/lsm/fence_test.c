@@ -275,6 +275,22 @@ START_TEST(io_error_fences_until_the_block_is_readable)
 }
 END_TEST
 
+START_TEST(discard_does_not_wait_for_healing)
+{
+    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    size_t left;
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 50);
+    check_scan_is_fenced();
+    lsm_fences_salvage(w.s.store, STORE_T1);
+    settle();
+    OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
+    OK(scan(true, &left));
+    ck_assert_uint_eq(left, 0);
+    finish();
+}
+END_TEST
+
 START_TEST(export_finds_corruption_and_is_refused)
 {
     static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
@@ -443,6 +459,7 @@ int main(void)
     tcase_add_loop_test(tcase, truncated_file_is_salvaged_without_its_index, 0, 2);
     tcase_add_test(tcase, missing_file_fences_its_bounds);
     tcase_add_test(tcase, io_error_fences_until_the_block_is_readable);
+    tcase_add_test(tcase, discard_does_not_wait_for_healing);
     tcase_add_test(tcase, export_finds_corruption_and_is_refused);
     tcase_add_test(tcase, fenced_tombstones_are_not_purged);
     tcase_add_test(tcase, cleared_range_is_unrepaired);
