@@ -19,6 +19,7 @@
 
 #include "base/consistency.h"
 #include "base/row/merge.h"
+#include "replication/core/fences.h"
 #include "replication/read/page.h"
 #include "replication/read/read.h"
 #include "replication/read/walk.h"
@@ -31,6 +32,7 @@
 /* What is ready waits so long for more: at each telling requests under way are planned anew. */
 #define TELL_NS UINT64_C(5000000000)
 #define TELL_RETRY_NS UINT64_C(20000000)
+#define HEALING_POLL_NS UINT64_C(500000000)
 
 enum state { WAITS, DELIVERED, READS, WRITES, SYNCS, READY };
 
@@ -469,6 +471,28 @@ static bool needs_complete_join(const struct repl *repl, const struct repli_copy
     return local < 3;
 }
 
+/* Returns true if the range is fenced here and will have no other replica. The fence can then heal
+ * only while the previous owners still have the data. */
+static bool must_heal_first(const struct repl *repl, const struct repli_copy *copy)
+{
+    for (size_t i = 0; i < repl->fence_count; i++) {
+        const struct repl_fence *fence = &repl->fences[i].range;
+        const struct base_table *table = base_schema_table_by_id(repl->schema, fence->table_id);
+        if (!table || !base_slice_equal(table->keyspace, copy->walk.keyspace) ||
+            fence->last <= copy->walk.after || fence->first > copy->walk.upto)
+            continue;
+        const struct ring_move *move = find_move(repl->ring, copy->walk.keyspace, copy->walk.after,
+                                                 copy->walk.upto, (uint16_t)repli_self(repl));
+        return move && move->to.count == 1;
+    }
+    return false;
+}
+
+static bool is_ready(const struct repl *repl, const struct repli_copy *copy)
+{
+    return copy->state == READY && !must_heal_first(repl, copy);
+}
+
 /* Fills `spans` with the ranges that may be announced as READY now, and returns their number. A
  * range that needs a complete join waits for the last entry, which also makes this node NORMAL. */
 static size_t collect_ready(const struct repl *repl, struct ring_span *spans)
@@ -476,9 +500,9 @@ static size_t collect_ready(const struct repl *repl, struct ring_span *spans)
     size_t count = 0;
     bool complete = true;
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
-        complete &= copy->state == READY;
+        complete &= is_ready(repl, copy);
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
-        if (copy->state == READY && (complete || !needs_complete_join(repl, copy)))
+        if (is_ready(repl, copy) && (complete || !needs_complete_join(repl, copy)))
             spans[count++] =
                 (struct ring_span){copy->walk.keyspace, copy->walk.after, copy->walk.upto};
     return count;
@@ -488,6 +512,7 @@ static void tell_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *part = repl->streaming;
     size_t count = 0;
+    repli_fences_refresh(repl);
     for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
         count += copy->state == READY;
     if (part->ready.pending || count == 0 || repl->closing ||
@@ -505,6 +530,8 @@ static void tell_fired(struct repl *repl, struct repli_timer *timer)
                                                      .host_id = repl->config.host_id,
                                                      .spans = spans,
                                                      .span_count = count});
+    else if (repl->fence_count)
+        repli_timer_arm_after(repl, &part->tell, HEALING_POLL_NS);
     free(spans);
 }
 
