@@ -11,6 +11,7 @@
  *     its bound and counted as they come. */
 #include "base/log.h"
 #include "base/row/read.h"
+#include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/hints_private.h"
@@ -581,13 +582,18 @@ static void count_end(struct repl *repl, struct count_op *c)
             c->host_count ? &c->hosts[0] : &(struct counted){.expiry_s = INT64_MAX};
         repli_hint_forget(repl, host, c->count_before, c->bytes_before);
         host_add(repl, host, counted->count, counted->bytes, counted->expiry_s);
+        host->needs_count = false;
     }
     for (size_t i = 0; rc == BASE_OK && !host && i < c->host_count; i++) {
         struct repli_hint_host *found = host_get(repl, c->hosts[i].host_id);
-        if (!found)
+        if (!found) {
             rc = BASE_E_NOMEM;
-        else if (c->hosts[i].count)
+        } else if (repl->hints->scanned && !repl->closing) { /* Only an idle host can be counted. */
+            found->needs_count = true;
+            repli_timer_arm_after(repl, &repl->hints->expiry_timer, 0);
+        } else if (c->hosts[i].count) {
             host_add(repl, found, c->hosts[i].count, c->hosts[i].bytes, c->hosts[i].expiry_s);
+        }
     }
     if (host) {
         host->counting = false;
@@ -657,14 +663,23 @@ static void expiry_check(struct repl *repl, struct repli_timer *timer)
     bool any = false;
     for (size_t i = 0; i < REPLI_HINT_BUCKETS; i++) {
         for (struct repli_hint_host *host = repl->hints->buckets[i]; host; host = host->next) {
-            any |= host->count > 0;
-            if (host->count > 0 && host->expiry_s <= now_s && !host->puts && !host->pass &&
-                !host->counting && repl->hints->scanned)
+            const bool is_due = host->needs_count || (host->count > 0 && host->expiry_s <= now_s);
+            any |= host->count > 0 || host->needs_count;
+            if (is_due && !host->puts && !host->pass && !host->counting && repl->hints->scanned)
                 count_start(repl, host);
         }
     }
     if (any)
         repli_timer_arm_after(repl, timer, EXPIRY_CHECK_NS);
+}
+
+/* The lost block may have held the tombstone of delivered hints, which are then visible again. The
+ * scan that finds them is repeated until the fence is cleared. */
+static void hints_on_fences(struct repl *repl)
+{
+    for (size_t i = 0; i < repl->fence_count; i++)
+        if (base_uuid_equal(repl->fences[i].range.table_id, repl_hints_table_id))
+            repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
 }
 
 /* The part. */
@@ -734,4 +749,5 @@ const struct repli_part repli_hints_part = {
     .handle = hints_handle,
     .on_epoch = repli_hints_on_epoch,
     .on_alive = repli_hints_on_alive,
+    .on_fences = hints_on_fences,
 };

@@ -35,6 +35,7 @@ struct repli_hint_host {
     struct repli_hint_pass *pass;            /* being handed over */
     bool waiting;                            /* wants a pass; too many are under way */
     bool counting;                           /* a count is under way */
+    bool needs_count;                        /* a corrupt SSTable has made `count` unreliable */
     unsigned fails;                          /* passes in a row */
     struct repli_timer timer;                /* the next try */
 };
