@@ -193,7 +193,7 @@ class Faults:
     def restore_old_copy(self):
         """Starts a node from a copy that is older than deletions which the other replicas have purged."""
         node = self.pick()
-        copy = self.cluster.directory + "/copy"
+        copy = node.disk + "/copy"
         node.stop()
         subprocess.run(["cp", "-a", node.data, copy], check=True)
         self.start([node])
@@ -213,5 +213,9 @@ class Faults:
             self.run_tool(other, "compact")
         node.stop()
         shutil.rmtree(node.data)
-        shutil.move(copy, node.data)
+        os.rename(copy, node.data)
         node.start()
+        set_aside = node.data + "/store/set_aside"
+        wait_until(f"{node.name} to set its files aside", lambda: os.path.isdir(set_aside))
+        self.cluster.wait_up()
+        shutil.rmtree(set_aside)
