@@ -93,7 +93,8 @@ static int open_repl(struct base_slice acceptor, struct base_err *err)
     config.address = BASE_SLICE_LIT("10.0.0.1:7000");
     config.dc = BASE_SLICE_LIT("dc1");
     config.rack = BASE_SLICE_LIT("rack1");
-    struct repl_initial initial = {base_schema_new(), ring_state_new(), acceptor};
+    struct repl_initial initial = {
+        .schema = base_schema_new(), .ring = ring_state_new(), .acceptor = acceptor};
     struct repl_ports ports = {.clock = &t.clock.base,
                                .random = &t.random.base,
                                .alarm = &t.alarm,
