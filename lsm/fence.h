@@ -109,6 +109,13 @@ BASE_MUST int lsm_scrub(struct lsm_store *store, struct base_uuid table_id,
                         void (*lost)(void *ctx, const struct lsm_fence *fence), void *ctx,
                         struct base_err *err);
 
+/* Returns the position after the last write in the commit log, or 0 before the replay. The log is
+ * durable up to it once lsm_close has succeeded. Positions never decrease over restarts. */
+uint64_t lsm_get_log_end(struct lsm_store *store);
+/* Makes the replay treat the commit log as corrupt if it needs the segment of `position` and ends
+ * before it. `position` is 0 or an earlier, durable result of lsm_get_log_end. */
+void lsm_expect_log_end(struct lsm_store *store, uint64_t position);
+
 /* Starts one pass of the background scrubber, which does what lsm_verify does for all tables at
  * about `rate_bytes_s` (> 0). Does nothing during a pass, in a read-only store, or without memory.
  * The store has no timer, so its owner decides when a pass is due. [loop] */

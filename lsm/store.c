@@ -425,6 +425,16 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     return BASE_OK;
 }
 
+uint64_t lsm_get_log_end(struct lsm_store *store)
+{
+    return store->replayed ? lsmi_log_get_end(store->log) : 0;
+}
+
+void lsm_expect_log_end(struct lsm_store *store, uint64_t position)
+{
+    lsmi_log_expect_end(store->log, position);
+}
+
 static int fence_all_tables(struct lsm_store *store, struct base_err *err)
 {
     int rc = BASE_OK;

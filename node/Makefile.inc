@@ -62,6 +62,8 @@ libnode_la_SOURCES = \
 	node/core/options.c \
 	node/core/pool.c \
 	node/core/pool.h \
+	node/core/progress.c \
+	node/core/progress.h \
 	node/core/registry.c \
 	node/core/resolve.c \
 	node/core/schema.c \

@@ -23,6 +23,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/core/progress.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
 #include "node/session/backend.h"
@@ -47,6 +48,8 @@ static int check_identity(struct node *node, struct base_err *err)
     struct nodei_settings defaults;
     nodei_settings_init(&defaults);
     int rc = nodei_versions_check(node, err);
+    if (rc == BASE_OK)
+        rc = nodei_progress_check_catalog(node, err);
     if (rc != BASE_OK)
         return rc;
     /* As Cassandra: a node does not wander between clusters. The default name demands nothing. */
@@ -68,9 +71,10 @@ static int check_catalog_is_new(const struct node *node, struct base_err *err)
         return base_err_set(err, BASE_E_LIMIT, "the path is too long");
     if (stat(path, &st) != 0)
         return BASE_OK;
-    return base_err_set(err, BASE_E_CORRUPT,
-                        "catalog/data.mdb is missing or empty, though store/ holds data: restore "
-                        "catalog/ from a backup, or remove store/ to begin without the data");
+    return base_err_set(
+        err, BASE_E_CORRUPT,
+        "catalog/data.mdb is missing or empty, though store/ holds data: " NODEI_CATALOG_REMEDY
+        "; or remove store/ to begin without the data");
 }
 
 /* Draw the identity at the first start; count every start. */
@@ -157,6 +161,7 @@ static int replay_log(struct node *node, struct base_err *err)
         return rc;
     bool has_peers = ring && ring->member_count > 1;
     ring_state_release(ring);
+    lsm_expect_log_end(node->store, nodei_progress_read(node).log_end);
     if (has_peers || node->settings.commitlog_salvage)
         return lsm_replay_salvaging(node->store, err);
     rc = lsm_replay(node->store, err);
@@ -203,11 +208,14 @@ static int close_store(struct node *node)
     if (!node->store)
         return BASE_OK;
     bool flushed = node->temporary || flush_unlogged(node);
+    const uint64_t log_end = lsm_get_log_end(node->store);
     int rc = lsm_close(node->store, node->temporary ? UINT64_MAX : CLOSE_FLUSH_OVER_BYTES, &err);
     if (rc == BASE_E_BUSY)
         return rc;
     if (rc != BASE_OK)
         base_logf(node->log, BASE_LOG_ERROR, "close %s: %s", node->dir, err.text);
+    else if (log_end)
+        nodei_progress_advance(node, 0, log_end);
     node->counting.closed_well = flushed && rc == BASE_OK;
     node->store = NULL;
     nodei_forget_tables(node);
@@ -294,6 +302,8 @@ static int own(struct node *node, const struct nodei_daemon *daemon, struct base
         rc = replay_log(node, err);
     if (rc == BASE_OK)
         rc = nodei_schema_heal(node, err);
+    if (rc == BASE_OK)
+        nodei_progress_advance(node, node->schema->epoch, 0);
     if (rc == BASE_OK)
         rc = node->settings.listens
                  ? nodei_cluster_open(node, node->settings.seeds, daemon, nodei_services, err)

@@ -39,6 +39,10 @@ struct lsmi_log_sink {
 BASE_MUST int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                               struct base_err *err);
 
+/* These implement lsm_get_log_end and lsm_expect_log_end (lsm/fence.h). */
+uint64_t lsmi_log_get_end(struct lsmi_log *log);
+void lsmi_log_expect_end(struct lsmi_log *log, uint64_t position);
+
 /* Verifies the log without changing it. Returns CORRUPT where lsmi_log_replay would. */
 BASE_MUST int lsmi_log_verify(struct lsmi_log *log, struct base_err *err);
 /* Calls `apply` for every readable group of a corrupt log, and sets *end to a position in a segment

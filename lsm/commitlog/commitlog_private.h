@@ -31,7 +31,8 @@ struct lsmi_log {
     struct base_random *random;
     char *dir;
     uint64_t segment_size, low;
-    bool read_only; /* `low` is then advanced to the first record that was not read yet */
+    uint64_t known_end; /* earlier processes wrote durable records up to this position */
+    bool read_only;     /* `low` is then advanced to the first record that was not read yet */
 
     pthread_mutex_t lock;
     pthread_cond_t changed; /* a sync ended, a spare is ready */

@@ -151,6 +151,21 @@ static int check_ids(struct lsmi_log *log, struct base_err *err)
     return BASE_OK;
 }
 
+/* An empty, short or missing last segment looks like the result of a crash, unless the caller knows
+ * how far the log once reached. */
+static int check_known_end(const struct replay *r, struct base_err *err)
+{
+    const struct lsmi_log *log = r->log;
+    char path[LSMI_LOG_PATH_MAX];
+    if (r->end >= log->known_end || log->known_end >> 32 < log->low >> 32)
+        return BASE_OK;
+    lsmi_segment_path(log, log->known_end >> 32, path);
+    return base_err_set(err, BASE_E_CORRUPT,
+                        "replay %s: records up to offset %u were synced but are missing; restore "
+                        "the file, or rebuild this node from its replicas",
+                        path, (unsigned)log->known_end);
+}
+
 /* The first pass: verify, and find the end. */
 static int verify_all(struct replay *r, struct base_err *err)
 {
@@ -187,7 +202,7 @@ static int verify_all(struct replay *r, struct base_err *err)
             "file, or rebuild this node from its replicas",
             path, (unsigned)r->end);
     }
-    return BASE_OK;
+    return check_known_end(r, err);
 }
 
 /* Write the bytes from `offset` on again, as they are, and sync. */
@@ -403,9 +418,26 @@ int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, stru
         rc = apply_all(&r, sink, err);
     lsmi_record_file_fini(&r.file);
     base_buf_fini(&r.cancelled);
+    if (rc == BASE_OK && r.dirty > log->known_end)
+        log->known_end = r.dirty;
     if (rc == BASE_OK)
         begin_writing(log);
     return rc;
+}
+
+uint64_t lsmi_log_get_end(struct lsmi_log *log)
+{
+    pthread_mutex_lock(&log->lock);
+    /* Until the first write, `dirty` is the start of a segment that need not exist. */
+    const uint64_t end = (uint32_t)log->dirty > LSMI_SEGMENT_START ? log->dirty : log->known_end;
+    pthread_mutex_unlock(&log->lock);
+    return end;
+}
+
+void lsmi_log_expect_end(struct lsmi_log *log, uint64_t position)
+{
+    BASE_ASSERT(!log->replayed);
+    log->known_end = position;
 }
 
 /* Opening. */
@@ -529,6 +561,7 @@ int lsmi_log_salvage(struct lsmi_log *log, const struct lsmi_log_sink *sink, uin
                      uint64_t *end, struct base_err *err)
 {
     struct replay r = {.log = log};
+    min = min > log->known_end ? min : log->known_end;
     uint64_t id = (min > log->low ? min : log->low) >> 32;
     for (const struct lsmi_segment *segment = log->oldest; segment; segment = segment->next)
         id = segment->id > id ? segment->id : id;

@@ -18,7 +18,10 @@
  *    were truncated in between ("truncating"), which the next start truncates if this one did not
  *    come to it; then as ALTER and DROP.
  *  - Rows that are void because others repaired without this node: at each start, while it is left
- *    out (ring_is_void). */
+ *    out (ring_is_void).
+ *
+ * Before a change is published, its epoch is recorded in the store (node/core/progress.h). A start
+ * therefore never removes tables or repeats a truncation because the catalog has gone back. */
 #include <stdio.h>
 
 #include "base/compress.h"
@@ -29,6 +32,7 @@
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/progress.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -266,13 +270,15 @@ static int heal_left_out(struct node *node, struct base_err *err)
     return rc;
 }
 
-static int heal_install(struct node *node, struct base_err *err)
+static int heal_install(struct node *node, bool is_carried_out, struct base_err *err)
 {
     struct base_buf ids;
     base_buf_init(&ids, NODEI_CHANGE_SIZE_MAX);
     int rc = cat_local_get(node->catalog, TRUNCATING, &ids, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !is_carried_out)
         rc = truncate_named(node, base_buf_view(&ids), err);
+    else if (rc == BASE_OK && !node->is_secondary)
+        rc = cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err);
     base_buf_fini(&ids);
     if (rc != BASE_E_NOTFOUND)
         return rc;
@@ -297,7 +303,8 @@ int nodei_schema_heal(struct node *node, struct base_err *err)
     bool there = false;
     if (epoch == 0)
         return BASE_OK;
-    int rc = heal_install(node, err);
+    const bool is_carried_out = nodei_progress_read(node).epoch >= epoch;
+    int rc = heal_install(node, is_carried_out, err);
     if (rc == BASE_OK)
         rc = heal_left_out(node, err);
     if (rc == BASE_OK)
@@ -308,7 +315,7 @@ int nodei_schema_heal(struct node *node, struct base_err *err)
     if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
         return base_err_wrap(err, rc, "read the schema's state");
     base_err_clear(err);
-    if (truncated >= (int64_t)epoch)
+    if (is_carried_out || truncated >= (int64_t)epoch)
         return BASE_OK;
     struct base_buf bytes;
     struct base_arena arena;
@@ -455,7 +462,9 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
         base_schema_release(before);
         return rc;
     }
-    if (rc != BASE_OK)
+    if (rc == BASE_OK)
+        nodei_progress_advance(node, after->epoch, 0);
+    else
         base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
     nodei_schema_publish(node, base_schema_acquire(after));
     if (drops || new_view) /* who writes without the view is through before it is built */
@@ -529,6 +538,7 @@ static int install(struct node *node, struct base_schema *after, struct base_sli
     if (rc == BASE_OK)
         rc = install_follow(node, before, after, base_buf_view(&truncated), err);
     if (rc == BASE_OK) {
+        nodei_progress_advance(node, after->epoch, 0);
         nodei_schema_publish(node, base_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
         for (size_t i = 0; i < before->table_count; i++)

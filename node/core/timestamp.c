@@ -131,9 +131,9 @@ static void resume(struct node *node, struct base_timestamp_limits limits)
     struct timespec left = {(time_t)(start.wait_us / 1000000),
                             (long)(start.wait_us % 1000000 * 1000)};
     if (start.wait_us > BASE_TIMESTAMP_SHORT_US)
-        base_logf(node->log, BASE_LOG_INFO,
+        base_logf(node->log, start.wait_us > 1000000 ? BASE_LOG_WARN : BASE_LOG_INFO,
                   "waiting %lld ms for the clock to pass the timestamps that the previous run "
-                  "reserved",
+                  "reserved: it did not stop cleanly, and catalog/timestamp is missing or outdated",
                   (long long)(start.wait_us / 1000));
     else if (start.last_us > wall_us + 1000000)
         base_logf(node->log, BASE_LOG_WARN,

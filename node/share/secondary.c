@@ -15,8 +15,10 @@
 
 #include "base/fs.h"
 #include "catalog/lmdb_file.h"
+#include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "node/core/core.h"
+#include "node/core/progress.h"
 #include "node/os/os.h"
 #include "node/session/session.h"
 #include "node/share/share_private.h"
@@ -149,7 +151,11 @@ static int open_store(struct node *node, struct base_err *err)
         return rc;
     nodei_store_options_init(node, path, &options);
     options.read_only = true;
-    return lsm_open(&options, &node->store, err);
+    const uint64_t log_end = nodei_progress_read(node).log_end; /* before segments are listed */
+    rc = lsm_open(&options, &node->store, err);
+    if (rc == BASE_OK)
+        lsm_expect_log_end(node->store, log_end);
+    return rc;
 }
 
 /* Building a view that is incomplete fails at its first write. */
@@ -194,6 +200,8 @@ static int try_load(struct nodei_secondary *s, const struct node *reader, bool *
     if (!s->node)
         return base_err_no_memory(err, NULL);
     int rc = open_catalog(s, err);
+    if (rc == BASE_OK)
+        rc = nodei_progress_check_catalog(s->node, err);
     if (rc == BASE_OK)
         rc = check_standalone(s->node, err);
     if (rc == BASE_OK)

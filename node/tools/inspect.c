@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/checksum.h"
 #include "base/fs.h"
 #include "base/schema/schema.h"
 #include "catalog/lmdb_file.h"
@@ -110,6 +111,19 @@ static bool is_token(const struct start *s)
            consists_of(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
 }
 
+/* store/PROGRESS ends with the checksum of its 32 bytes (docs/formats/data_directory.md). */
+static bool is_progress(const struct start *s)
+{
+    return s->size == 40 && s->head.len == 40 &&
+           base_get_le64(s->head.data + 32) == base_checksum(s->head.data, 32);
+}
+
+/* Its checksum depends on the boot that wrote it, so only the size identifies it. */
+static bool is_timestamp_limit(const struct start *s)
+{
+    return s->size == 16;
+}
+
 static bool is_text(const struct start *s)
 {
     for (size_t i = 0; i < s->head.len; i++)
@@ -172,6 +186,8 @@ static const struct kind {
     {"owner", is_lock, print_lines},
     {"token", is_token, print_nothing}, /* whose secret is not shown */
     {"options", is_text, print_lines},
+    {"progress", is_progress, print_nothing},
+    {"timestamp_limit", is_timestamp_limit, print_nothing},
     {"unknown", NULL, print_unknown},
 };
 

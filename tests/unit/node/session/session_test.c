@@ -64,6 +64,29 @@ START_TEST(truncate_removes_what_was_there)
 }
 END_TEST
 
+/* A crash in the middle of a change would not have left its epoch in this file. */
+static void remove_progress_file(void)
+{
+    char path[128];
+    snprintf(path, sizeof path, "%s/store/PROGRESS", fixture.dir);
+    ck_assert_int_eq(unlink(path), 0);
+}
+
+/* The catalog has lost the commits that marked a TRUNCATE and a takeover as done. */
+START_TEST(a_finished_truncate_is_not_repeated)
+{
+    fixture_cql("TRUNCATE lab.readings");
+    OK(fixture_write(fixture.session, "s1", 1, 20));
+    OK(cat_local_put_i64(fixture.node->catalog, "truncated_epoch", 0, &fixture.err));
+    OK(cat_local_put(fixture.node->catalog, "truncating",
+                     base_slice(fixture.table->id.b, sizeof fixture.table->id.b), &fixture.err));
+    fixture_close();
+    fixture_open();
+    fixture_find_table();
+    ck_assert_int_eq(fixture_count(fixture.session), 1);
+}
+END_TEST
+
 /* The log says TRUNCATE and the process died before the store did it. */
 START_TEST(a_truncate_that_was_cut_off_is_finished)
 {
@@ -73,6 +96,7 @@ START_TEST(a_truncate_that_was_cut_off_is_finished)
                      21)); /* stands for a row that the store should have dropped */
     OK(cat_local_put_i64(fixture.node->catalog, "truncated_epoch", 0, &fixture.err));
     fixture_close();
+    remove_progress_file();
     fixture_open();
     fixture_find_table();
     ck_assert_int_eq(fixture_count(fixture.session), 0);
@@ -94,6 +118,7 @@ START_TEST(a_takeover_that_was_cut_off_is_finished)
     OK(cat_local_put(fixture.node->catalog, "truncating",
                      base_slice(fixture.table->id.b, sizeof fixture.table->id.b), &fixture.err));
     fixture_close();
+    remove_progress_file();
     fixture_open();
     fixture_find_table();
     ck_assert_int_eq(fixture_count(fixture.session), 0);
@@ -533,6 +558,7 @@ int main(void)
     tcase_add_test(tc, the_schema_survives_a_restart);
     tcase_add_test(tc, truncate_removes_what_was_there);
     tcase_add_test(tc, a_truncate_that_was_cut_off_is_finished);
+    tcase_add_test(tc, a_finished_truncate_is_not_repeated);
     tcase_add_test(tc, a_takeover_that_was_cut_off_is_finished);
     tcase_add_test(tc, a_dropped_table_is_named);
     tcase_add_test(tc, creating_what_exists_attaches_or_tells_the_difference);

@@ -183,6 +183,10 @@ START_TEST(every_file_beside_a_running_node)
     TEXT_HAS("{\"type\": \"row\", \"partition\": {\"key\": [\"it's\"], \"token\": ");
     OK(inspect(file_like("store/MANIFEST*"), false));
     TEXT_HAS("add sstable=1 size=");
+    OK(inspect(file_like("store/PROGRESS"), false));
+    TEXT_HAS("kind=progress");
+    OK(inspect(file_like("catalog/timestamp"), false));
+    TEXT_HAS("kind=timestamp_limit");
     OK(inspect(file_like("catalog/data.mdb"), false));
     TEXT_HAS("identity host_id=");
     TEXT_HAS("change=create_table keyspace=lab name=readings cql=CREATE TABLE lab.readings (");

@@ -1,0 +1,112 @@
+/* Reads and writes store/PROGRESS (node/core/progress.h). The file is overwritten in place: it is
+ * smaller than a sector, and a full disk has no room for a second one. */
+#include "node/core/progress.h"
+
+#include <stdio.h>
+
+#include "base/checksum.h"
+#include "base/fs.h"
+#include "base/log.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+
+enum { EPOCH_AT = 16, LOG_END_AT = 24, CHECKSUM_AT = 32, FILE_LEN = 40 };
+
+static int open_file(const struct node *node, int flags, struct base_file **out,
+                     struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    snprintf(path, sizeof path, "%s/store/PROGRESS", node->dir);
+    return base_fs_open(node->fs, path, flags, out, err);
+}
+
+static bool is_recorded(const struct nodei_progress *progress)
+{
+    return !base_uuid_equal(progress->host_id, (struct base_uuid){0});
+}
+
+static bool is_valid(struct base_slice bytes)
+{
+    return bytes.len == FILE_LEN &&
+           base_get_le64(bytes.data + CHECKSUM_AT) == base_checksum(bytes.data, CHECKSUM_AT);
+}
+
+struct nodei_progress nodei_progress_read(const struct node *node)
+{
+    struct nodei_progress progress = {0};
+    uint8_t bytes[FILE_LEN];
+    struct base_file *file;
+    size_t len = 0;
+    int rc = open_file(node, BASE_OPEN_READ, &file, NULL);
+    if (rc == BASE_OK)
+        rc = base_file_read(file, 0, bytes, sizeof bytes, &len, NULL);
+    base_file_close(file);
+    if (rc != BASE_OK || !is_valid(base_slice(bytes, len)))
+        return progress;
+    memcpy(progress.host_id.b, bytes, sizeof progress.host_id.b);
+    progress.epoch = base_get_le64(bytes + EPOCH_AT);
+    progress.log_end = base_get_le64(bytes + LOG_END_AT);
+    return progress;
+}
+
+int nodei_progress_check_catalog(const struct node *node, struct base_err *err)
+{
+    const struct nodei_progress progress = nodei_progress_read(node);
+    struct base_schema *schema;
+    if (!is_recorded(&progress))
+        return BASE_OK;
+    if (!base_uuid_equal(progress.host_id, node->identity.host_id))
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "catalog/data.mdb belongs to another node than store/, and nothing was "
+                            "changed: " NODEI_CATALOG_REMEDY);
+    int rc = cat_schema_load(node->catalog, &schema, err);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "read the schema");
+    const uint64_t epoch = schema->epoch;
+    base_schema_release(schema);
+    if (epoch >= progress.epoch)
+        return BASE_OK;
+    return base_err_set(
+        err, BASE_E_CORRUPT,
+        "catalog/data.mdb (epoch %llu) is older than store/ (epoch %llu): it is "
+        "corrupt or an earlier copy, and nothing was changed: " NODEI_CATALOG_REMEDY,
+        (unsigned long long)epoch, (unsigned long long)progress.epoch);
+}
+
+static int write_progress(const struct node *node, uint64_t epoch, uint64_t log_end,
+                          struct base_err *err)
+{
+    uint8_t bytes[FILE_LEN];
+    struct base_file *file;
+    memcpy(bytes, node->identity.host_id.b, sizeof node->identity.host_id.b);
+    base_put_le64(bytes + EPOCH_AT, epoch);
+    base_put_le64(bytes + LOG_END_AT, log_end);
+    base_put_le64(bytes + CHECKSUM_AT, base_checksum(bytes, CHECKSUM_AT));
+    int rc = open_file(node, BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
+    if (rc == BASE_OK)
+        rc = base_file_write(file, 0, bytes, sizeof bytes, err);
+    if (rc == BASE_OK)
+        rc = base_file_sync(file, err);
+    base_file_close(file);
+    return rc;
+}
+
+void nodei_progress_advance(const struct node *node, uint64_t epoch, uint64_t log_end)
+{
+    char dir[NODEI_PATH_LEN_MAX];
+    struct base_err err = {0};
+    if (node->temporary)
+        return;
+    const struct nodei_progress old = nodei_progress_read(node);
+    if (is_recorded(&old) && epoch <= old.epoch && log_end <= old.log_end)
+        return;
+    int rc = write_progress(node, epoch > old.epoch ? epoch : old.epoch,
+                            log_end > old.log_end ? log_end : old.log_end, &err);
+    snprintf(dir, sizeof dir, "%s/store", node->dir);
+    if (rc == BASE_OK && !is_recorded(&old))
+        rc = base_fs_sync_dir(node->fs, dir, &err);
+    if (rc != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN,
+                  "an outdated catalog or commit log may go unnoticed at the next start: %s",
+                  err.text);
+}

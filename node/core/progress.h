@@ -1,0 +1,36 @@
+/* The file store/PROGRESS, which records how far the store has come, so that a catalog or a commit
+ * log that has gone back is noticed (docs/decisions/0046, docs/formats/data_directory.md).
+ *
+ * Both numbers are lower bounds. They are written after the state that they describe is durable, so
+ * a crash, a failed write or a release that does not know the file only makes them too low. A
+ * missing or corrupt file demands nothing. */
+#ifndef NODE_CORE_PROGRESS_H
+#define NODE_CORE_PROGRESS_H
+
+#include "base/bytes.h"
+
+struct base_err;
+struct node;
+
+#define NODEI_CATALOG_REMEDY                                                                       \
+    "put back the catalog that belongs to store/, restore the whole data directory from one "      \
+    "backup, or replace this node"
+
+struct nodei_progress {
+    struct base_uuid host_id; /* zero: nothing is recorded */
+    uint64_t epoch;           /* the store has carried out the metadata log up to this entry */
+    uint64_t log_end;         /* lsm_get_log_end at the last clean stop */
+};
+
+/* Returns what is recorded, or zeros. */
+struct nodei_progress nodei_progress_read(const struct node *node);
+
+/* Returns CORRUPT if the catalog is older than the store or belongs to another node. It needs
+ * node->catalog and node->identity, and changes nothing. */
+BASE_MUST int nodei_progress_check_catalog(const struct node *node, struct base_err *err);
+
+/* Durably raises the recorded numbers to at least the given ones, and logs a failure. Only the
+ * directory's owner may call it, and calls must not overlap. */
+void nodei_progress_advance(const struct node *node, uint64_t epoch, uint64_t log_end);
+
+#endif
