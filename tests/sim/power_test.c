@@ -23,6 +23,7 @@
 
 #include "base/fs.h"
 #include "base/row/read.h"
+#include "lsm/fence.h"
 #include "lsm/lsm.h"
 
 #define WRITING (SIM_FS_CREATE | SIM_FS_WRITE | SIM_FS_PREALLOCATE | SIM_FS_TRUNCATE)
@@ -238,6 +239,17 @@ static void run_faulty(struct world *w)
         world_check_all(w);
 }
 
+/* A failed read fences its block until the store has rewritten the file. It tries that once, so
+ * after a lasting fault the fence may stay until the store is reopened. Returns false then. */
+static bool settle_fences(struct world *w, bool is_lasting)
+{
+    if (lsm_fences_list(w->store, NULL, 0) == 0)
+        return true;
+    if (!is_lasting)
+        WORLD_OK(w, lsm_quiesce(w->store, &w->err));
+    return !is_lasting;
+}
+
 static uint64_t sweep_eio(uint64_t seed, bool twice)
 {
     uint64_t k = first_k;
@@ -248,13 +260,14 @@ static uint64_t sweep_eio(uint64_t seed, bool twice)
         options_make(&o, seed);
         world_init(w, &o, trace_out);
         fprintf(stderr, "\r%s seed %" PRIu64 " k %" PRIu64 " ", twice ? "two" : "eio", seed, k);
-        sim_fs_fail(w->fs, SIM_FS_ANY, k, !twice && k % 4 == 3 ? UINT64_MAX : 1, BASE_E_IO);
+        const bool is_lasting = !twice && k % 4 == 3;
+        sim_fs_fail(w->fs, SIM_FS_ANY, k, is_lasting ? UINT64_MAX : 1, BASE_E_IO);
         if (twice)
             sim_fs_cut_power(w->fs, SIM_FS_ANY, k + 1 + k * 7 % 61);
         run_faulty(w);
         hit = sim_fs_clear_faults(w->fs) > 0;
         w->faulty = false;
-        if (w->store && !truncating && !sim_fs_is_off(w->fs))
+        if (w->store && !truncating && !sim_fs_is_off(w->fs) && settle_fences(w, is_lasting))
             world_check_all(w);
         world_crash(w, twice || k % 2);
         check_recovered(w);
