@@ -109,6 +109,10 @@ static bool is_range_replicated(const struct cc_corruption *c, struct cluster_no
     struct cluster_world *w = node->world;
     const struct ring_state *ring = c->faults->load->log.ring;
     unsigned copies = 0, others = 0;
+    /* The other copies are about to be dropped, possibly before the corruption is detected. */
+    if (range->move && range->move->to.count == 1 &&
+        ring_set_has(&range->move->to, ring_member_find(ring, node->host_id)))
+        return false;
     for (size_t i = 0; i < w->options.nodes; i++) {
         struct cluster_node *other = &w->nodes[i];
         if (other == node || !ring_set_has(&range->read, ring_member_find(ring, other->host_id)))
