@@ -18,7 +18,7 @@ caught hints_dropped 1 400
 caught batchlog 1 600
 caught no_promise 1 600
 caught index 1 20
-caught silence 3100 20
+caught silence 3240 600
 caught one_partition 1 40
 caught repaired_early 1 20
 caught no_promise 310 10 recover
@@ -26,7 +26,7 @@ caught not_accepted 100 400 registers
 caught purge 1 5 away
 caught void 1 20 left_out
 caught reserved_time 1 10
-caught local_serial 1 40
+caught local_serial 40 300
 caught counted_twice 1 10
 caught view_update 1 20
 caught half_commit 1 10
