@@ -70,6 +70,7 @@ static void stop_all(struct repl *repl)
     repli_timer_disarm(repl, &j->timer);
     repli_call_cancel(repl, &j->check_call);
     repli_call_cancel(repl, &j->news_call);
+    repli_call_cancel(repl, &j->seed_news_call);
     for (size_t i = 0; i < REPLI_NEWS_MAX; i++)
         repli_call_cancel(repl, &j->away_calls[i]);
     for (size_t i = 0; j->seed_calls && i < j->form.count; i++)
@@ -204,6 +205,31 @@ static void ask_for_news(struct repl *repl)
     base_buf_fini(&body);
 }
 
+static void follow_seed(struct repl *repl, struct repli_call *call, int rc,
+                        const struct base_message *reply)
+{
+    struct repli_seed_card card;
+    (void)call;
+    if (rc == BASE_OK && repli_seed_card_get(reply->body, &card) &&
+        base_uuid_equal(card.cluster_id, repl->ring->cluster_id) &&
+        ring_address_is_valid(card.address))
+        repli_learner_follow(repl, (struct repli_peer){reply->sender, card.address}, reply->epoch);
+}
+
+/* A node that is not a member yet is not told of new addresses, so all those in its copy of the log
+ * may be outdated. From its second attempt on, it asks the seeds in turn for newer entries. */
+static void ask_seed_for_news(struct repl *repl)
+{
+    struct repli_join *j = repl->join;
+    const size_t attempt = j->unconfirmed_attempts++, count = repli_seed_count(repl);
+    if (attempt == 0 || count == 0 || j->seed_news_call.pending)
+        return;
+    j->seed_news_call.done = follow_seed;
+    if (repli_seed_ask(repl, &j->seed_news_call, repli_seed_address(repl, attempt % count),
+                       CHECK_TIMEOUT_NS) != BASE_OK)
+        repli_join_step_after(repl, RETRY_NS);
+}
+
 static void proposed(struct repl *repl, struct repli_topology *topology,
                      const struct repl_outcome *outcome)
 {
@@ -290,8 +316,12 @@ static bool claim_address(struct repl *repl, int successor_of)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];
     int holder = ring_member_find_address(repl->ring, repl->own_address);
-    if (!repli_reachability_confirm(repl, &repl->join->timer))
+    if (!repli_reachability_confirm(repl, &repl->join->timer)) {
+        if (repli_self(repl) < 0)
+            ask_seed_for_news(repl);
         return false;
+    }
+    repl->join->unconfirmed_attempts = 0;
     if (holder < 0 || holder == successor_of)
         return true;
     const struct ring_member *m = &repl->ring->members[holder];

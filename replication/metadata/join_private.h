@@ -62,6 +62,8 @@ struct repli_form {
     bool following; /* FOLLOW is being made durable */
 };
 struct repli_join {
+    struct repli_call seed_news_call;
+    size_t unconfirmed_attempts; /* consecutive steps that waited for the reachability check */
     enum repli_join_phase phase;
     char text[600];
     struct repli_form form;
