@@ -530,8 +530,7 @@ void repli_instance_due(struct repl *repl, struct repli_timer *timer)
     i->busy++;
     if (i->accepted && i->settle_ns <= repli_now(repl) && !repli_instance_is_ours(repl, i)) {
         repli_instance_settle_later(repl, i, 2 * i->settle_after_ns);
-        repli_paxos_tell_done(repl, repl->config.host_id, i->accepted, &i->table_id,
-                              repli_instance_pkey(i), true);
+        repli_instance_drop_value(repl, i);
     } else if (i->accepted && !i->settling && i->settle_ns <= repli_now(repl)) {
         repli_instance_settle_later(repl, i, 2 * i->settle_after_ns);
         i->settling = true;

@@ -1,6 +1,6 @@
 /* The ends of rounds, told to the replicas: those of a moment in one message each.
  *
- * entries := (ballot le64, written u8, table id 16 bytes, pkey as bytes)* */
+ * entries := (ballot le64, enum round_end u8, table id 16 bytes, pkey as bytes)* */
 #include <stdlib.h>
 
 #include "replication/paxos/paxos_private.h"
@@ -11,6 +11,12 @@
 #define TOLD_MAX ((size_t)64 << 10) /* bytes of a message */
 /* Others hear of a round's end at other moments. */
 #define REMEMBER_DONE_NS (UINT64_C(200) * 1000000u)
+
+enum round_end {
+    END_RELEASED, /* the promise is given back */
+    END_WRITTEN,  /* a majority has written the value */
+    END_DROPPED,  /* the acceptor drops a value whose fate it does not know; never sent to a peer */
+};
 
 struct repli_paxos_told {
     struct repli_paxos_told *next;
@@ -41,8 +47,8 @@ static void tell_all(struct repl *repl, struct repli_timer *timer)
     }
 }
 
-void repli_paxos_tell_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
-                           const struct base_uuid *table_id, struct base_slice pkey, bool written)
+static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
+                      const struct base_uuid *table_id, struct base_slice pkey, enum round_end end)
 {
     struct repli_paxos *part = repl->paxos;
     struct repli_paxos_told *told = part->told;
@@ -60,15 +66,27 @@ void repli_paxos_tell_done(struct repl *repl, struct base_uuid host_id, uint64_t
     if (base_buf_reserve(&told->entries, 8 + 1 + 16 + BASE_VARINT_LEN_MAX + pkey.len) == BASE_OK) {
         uint8_t *p = told->entries.data + told->entries.len;
         base_put_le64(p, ballot);
-        p[8] = written;
+        p[8] = (uint8_t)end;
         memcpy(p + 9, table_id->b, 16);
         told->entries.len = (size_t)(base_put_bytes(p + 25, pkey) - told->entries.data);
     }
     /* Others wait for the end of a round that has written nothing. */
-    uint64_t after = written && told->entries.len < TOLD_MAX ? GATHER_NS : 0;
+    uint64_t after = end != END_RELEASED && told->entries.len < TOLD_MAX ? GATHER_NS : 0;
     part->tell.fired = tell_all;
     if (!repli_timer_is_armed(&part->tell) || part->tell.due_ns > repli_now(repl) + after)
         repli_timer_arm_after(repl, &part->tell, after);
+}
+
+void repli_paxos_tell_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
+                           const struct base_uuid *table_id, struct base_slice pkey, bool written)
+{
+    queue_end(repl, host_id, ballot, table_id, pkey, written ? END_WRITTEN : END_RELEASED);
+}
+
+void repli_instance_drop_value(struct repl *repl, struct repli_instance *i)
+{
+    queue_end(repl, repl->config.host_id, i->accepted, &i->table_id, repli_instance_pkey(i),
+              END_DROPPED);
 }
 
 void repli_paxos_tell_close(struct repl *repl)
@@ -133,14 +151,18 @@ static int write_late(struct ending *ending, const struct repli_instance *i,
 }
 
 static int end_round(struct repl *repl, struct ending *ending, const struct base_uuid *table_id,
-                     struct base_slice pkey, uint64_t ballot, bool written)
+                     struct base_slice pkey, uint64_t ballot, enum round_end end)
 {
+    const bool written = end == END_WRITTEN;
     struct repli_instance *i = written ? repli_instance_get(repl, table_id, pkey)
                                        : repli_instance_find(repl, table_id, pkey);
     int rc = BASE_OK;
     if (written) {
         rc = repli_paxos_put_done(&ending->group, table_id, pkey, ballot, repli_now_s(repl));
         ending->store_op.mutation_count += rc == BASE_OK ? 2 : 0;
+    } else if (end == END_DROPPED) {
+        rc = repli_paxos_put_dropped(&ending->group, table_id, pkey, ballot, repli_now_s(repl));
+        ending->store_op.mutation_count += rc == BASE_OK;
     }
     if (!i || rc != BASE_OK)
         return rc;
@@ -152,7 +174,7 @@ static int end_round(struct repl *repl, struct ending *ending, const struct base
     }
     if (written && i->accepted && i->accepted < ballot && !i->written)
         repli_instance_turn_away(repl, i);
-    if (written && i->accepted && i->accepted <= ballot) {
+    if (end != END_RELEASED && i->accepted && i->accepted <= ballot) {
         base_shared_release(i->value);
         i->value = NULL;
         i->value_bytes = (struct base_slice){0};
@@ -181,17 +203,17 @@ static bool end_all(struct repl *repl, struct base_slice entries, bool have_writ
         struct base_slice id, pkey;
         struct base_uuid table_id;
         uint64_t ballot;
-        uint8_t written = 0;
-        sound = base_get_u64le(&in, &ballot) && base_get_u8(&in, &written) &&
+        uint8_t end = END_RELEASED;
+        sound = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) && end <= END_DROPPED &&
                 base_get_raw(&in, 16, &id) && base_get_bytes(&in, &pkey) && pkey.len >= 10 &&
                 ballot < INT64_MAX;
         if (!sound)
             break;
         memcpy(table_id.b, id.data, 16);
         const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
-        int rc = written && !have_written && is_missing(repl, i, ballot)
+        int rc = end == END_WRITTEN && !have_written && is_missing(repl, i, ballot)
                      ? write_late(ending, i, base_slice(start, (size_t)(in.p - start)))
-                     : end_round(repl, ending, &table_id, pkey, ballot, written != 0);
+                     : end_round(repl, ending, &table_id, pkey, ballot, (enum round_end)end);
         if (rc != BASE_OK)
             break;
     }

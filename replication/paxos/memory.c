@@ -65,6 +65,14 @@ static int put_deletion(struct base_buf *out, struct base_slice pkey, struct bas
     return rc;
 }
 
+int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
+                            struct base_slice pkey, uint64_t ballot, int64_t now_s)
+{
+    uint8_t ckey[CKEY_LEN];
+    put_ckey(ckey, table_id);
+    return put_deletion(out, pkey, base_slice(ckey, sizeof ckey), ballot, now_s);
+}
+
 int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
                          struct base_slice pkey, uint64_t ballot, int64_t now_s)
 {

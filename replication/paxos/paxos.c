@@ -59,9 +59,7 @@ static bool drop_accepted(struct repl *repl)
             if (!i->accepted)
                 continue;
             none = false;
-            i->written = true; /* keeps the end of the round from applying it */
-            repli_paxos_tell_done(repl, repl->config.host_id, i->accepted, &i->table_id,
-                                  repli_instance_pkey(i), true);
+            repli_instance_drop_value(repl, i);
         }
     return none;
 }

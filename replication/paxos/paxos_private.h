@@ -213,6 +213,9 @@ BASE_MUST int repli_paxos_put_accepted(struct base_buf *out, const struct base_u
                                        struct base_slice mutation);
 BASE_MUST int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
                                    struct base_slice pkey, uint64_t ballot, int64_t now_s);
+/* Appends one mutation that deletes the accepted value without recording its round as done. */
+BASE_MUST int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
+                                      struct base_slice pkey, uint64_t ballot, int64_t now_s);
 BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved);
 /* The read that finds a partition's last done ballot, and that ballot in it; 0: none is known. */
 BASE_MUST int repli_paxos_done_read(struct base_arena *arena, const struct base_uuid *table_id,
@@ -368,6 +371,9 @@ void repli_paxos_write(struct repl *repl, uint64_t ballot, struct base_shared *b
 /* The end of a round at a member: `written`: a majority has written it. Gathered for a moment. */
 void repli_paxos_tell_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
                            const struct base_uuid *table_id, struct base_slice pkey, bool written);
+/* Drops the accepted value in a moment. The round is not recorded as done: the value may never have
+ * been chosen, and another acceptor that heard of such a record would apply its copy. */
+void repli_instance_drop_value(struct repl *repl, struct repli_instance *instance);
 void repli_paxos_tell_close(struct repl *repl);
 
 #endif
