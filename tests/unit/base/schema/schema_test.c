@@ -523,9 +523,9 @@ START_TEST(a_newer_version_says_so)
 {
     struct base_schema *again;
     struct base_change c;
-    ck_assert_int_eq(base_schema_decode(BASE_SLICE_LIT("\x09 and more"), &again, &err),
+    ck_assert_int_eq(base_schema_decode(BASE_SLICE_LIT("\x7f and more"), &again, &err),
                      BASE_E_VERSION);
-    ck_assert_int_eq(base_change_decode(&arena, BASE_SLICE_LIT("\x09 and more"), &c, &err),
+    ck_assert_int_eq(base_change_decode(&arena, BASE_SLICE_LIT("\x7f and more"), &c, &err),
                      BASE_E_VERSION);
 }
 END_TEST

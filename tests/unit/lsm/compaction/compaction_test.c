@@ -344,16 +344,20 @@ START_TEST(giving_up_leaves_no_file)
     ck_assert(!done);
     lsmi_compaction_close(c);
     ck_assert(!exists(&w, "out.sst"));
-    /* A disk that fails, at any place: the error comes out, and close cleans up. */
+    /* A disk that fails, at any place: the error comes out, and close cleans up. Reads are retried,
+     * so only a lasting fault shows, as corruption. */
+    bool reads = _i == 1;
     for (uint64_t k = 0;; k++) {
         int rc;
-        sim_fs_fail(w.fs, SIM_FS_READ | SIM_FS_WRITE | SIM_FS_CREATE | SIM_FS_SYNC, k, 1,
-                    BASE_E_IO);
+        if (reads)
+            sim_fs_fail(w.fs, SIM_FS_READ, k, 1000, BASE_E_IO);
+        else
+            sim_fs_fail(w.fs, SIM_FS_WRITE | SIM_FS_CREATE | SIM_FS_SYNC, k, 1, BASE_E_IO);
         rc = lsmi_compaction_open(&config, &c, &err);
         for (done = false; !rc && !done;)
             rc = lsmi_compaction_step(c, 10000, &done, &info, &err);
         bool hit = sim_fs_clear_faults(w.fs) > 0;
-        ck_assert_int_eq(rc, hit ? BASE_E_IO : BASE_OK);
+        ck_assert_int_eq(rc, !hit ? BASE_OK : reads ? BASE_E_CORRUPT : BASE_E_IO);
         lsmi_compaction_close(c);
         ck_assert_int_eq(exists(&w, "out.sst"), !hit);
         if (!hit)
@@ -373,7 +377,7 @@ int main(void)
     tcase_add_test(tc, tombstones_go_only_when_nothing_older_is_elsewhere);
     tcase_add_loop_test(tc, dropped_and_truncated_go, 0, 3);
     tcase_add_test(tc, nothing_left_leaves_no_file);
-    tcase_add_test(tc, giving_up_leaves_no_file);
+    tcase_add_loop_test(tc, giving_up_leaves_no_file, 0, 2);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
 }

@@ -94,7 +94,7 @@ START_TEST(begins_anew)
         to_disk(i);
     w.nodes[3].outside = false;
     wt_start(3);
-    cluster_run(&w, (uint64_t)(5 + _i) * CLUSTER_S / 8);
+    cluster_run(&w, (uint64_t)(1 + _i) * CLUSTER_S / 8);
     cluster_node_kill(&w.nodes[3], false);
     ck_assert(cluster_run_until(&w, is_out, NULL, 600 * CLUSTER_S));
     for (int k = 0; k < ROWS; k++)
