@@ -490,6 +490,23 @@ static void refused(struct repl *repl, struct repli_proposal *p)
     }
 }
 
+/* A settlement needs the promise of the acceptor that it is for. That one may be the only one with
+ * the value, and the slowest to answer or, after a restart, the only one to refuse the ballot. The
+ * others would then report every time that nothing is open. */
+static void take_promises(struct repl *repl, struct repli_proposal *p)
+{
+    enum repli_vote_state own = REPLI_VOTE_UNASKED;
+    for (size_t i = 0; p->settles && i < p->poll.vote_count; i++)
+        if (repli_is_self(repl, p->poll.votes[i].host_id))
+            own = p->poll.votes[i].state;
+    if (own == REPLI_VOTE_REFUSED) {
+        release(repl, p);
+        retry(repl, p, RETRY_NS);
+    } else if (own != REPLI_VOTE_ASKED) {
+        promised(repl, p);
+    }
+}
+
 static void look(struct repl *repl, struct repli_proposal *p)
 {
     const struct repli_poll *r = &p->poll;
@@ -497,7 +514,7 @@ static void look(struct repl *repl, struct repli_proposal *p)
         return;
     const bool met = repli_poll_is_met(repl, r, &r->serial, repli_vote_agreed);
     if (p->phase == PHASE_PREPARE && met) {
-        promised(repl, p);
+        take_promises(repl, p);
         return;
     }
     if (p->phase == PHASE_PREPARE && repli_poll_count(r, REPLI_VOTE_LOOKED) && !p->holds &&
