@@ -451,7 +451,8 @@ START_TEST(two_first_seeds_form_one_cluster)
         log_start(0);
         cluster_run(&lw.w, (seed % 10) * 30 * CLUSTER_MS);
         log_start(1);
-        log_run_until_all_serve(30 * CLUSTER_S);
+        /* A reachability check needs four messages in a row, and a lost one costs about 3 s. */
+        log_run_until_all_serve((o.loss_permille ? 120 : 30) * CLUSTER_S);
         expect_one_cluster(2);
         log_world_end();
     }

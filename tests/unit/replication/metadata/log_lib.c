@@ -20,6 +20,8 @@ static uint64_t place_of(struct cluster_node *node, uint64_t epoch)
         cluster_fail(&lw.w, "node %zu is in another group %llu than somebody before", node->index,
                      (unsigned long long)group);
     BASE_ASSERT(epoch - begin < LOG_GROUP_EPOCHS_MAX);
+    if (!group && lw.lost && lw.lost[node->index] && epoch > lw.fork_epoch)
+        return LOG_FORK_PLACE + epoch;
     return group * LOG_GROUP_EPOCHS_MAX + epoch - begin;
 }
 
@@ -67,6 +69,19 @@ void log_world_end(void)
     for (size_t i = 0; i < LOG_EPOCHS_MAX; i++)
         base_buf_fini(&lw.entries[i]);
     base_arena_fini(&lw.arena);
+}
+
+void log_allow_fork(const bool *lost, uint64_t epoch)
+{
+    BASE_ASSERT(!lw.lost);
+    lw.lost = lost;
+    lw.fork_epoch = epoch;
+    for (uint64_t e = epoch + 1; e < LOG_GROUP_EPOCHS_MAX; e++) {
+        lw.entries[LOG_FORK_PLACE + e] = lw.entries[e];
+        lw.digests[LOG_FORK_PLACE + e] = lw.digests[e];
+        lw.entries[e] = (struct base_buf){0};
+        lw.digests[e] = 0;
+    }
 }
 
 void log_start(size_t node)

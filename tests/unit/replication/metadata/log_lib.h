@@ -15,7 +15,8 @@ struct cluster_world;
 
 #define LOG_GROUP_EPOCHS_MAX 4096
 #define LOG_GROUPS_MAX 4
-#define LOG_EPOCHS_MAX (LOG_GROUPS_MAX * LOG_GROUP_EPOCHS_MAX)
+#define LOG_FORK_PLACE (LOG_GROUPS_MAX * LOG_GROUP_EPOCHS_MAX) /* of the lost nodes' own entries */
+#define LOG_EPOCHS_MAX (LOG_FORK_PLACE + LOG_GROUP_EPOCHS_MAX)
 #define LOG_CHANGES_MAX 512
 
 struct log_change {
@@ -34,6 +35,8 @@ struct log_world {
     uint64_t digests[LOG_EPOCHS_MAX];        /* of the state there, likewise; 0: nobody was there */
     uint64_t groups[LOG_GROUPS_MAX];         /* their first epochs; 0: nobody was there */
     uint64_t greatest;
+    const bool *lost;    /* by node; NULL until log_allow_fork() */
+    uint64_t fork_epoch; /* the last one that the lost nodes must share with the others */
     struct log_change changes[LOG_CHANGES_MAX];
     size_t change_count;
 };
@@ -41,6 +44,10 @@ extern struct log_world lw;
 
 void log_world_begin(const struct cluster_options *options, bool formed);
 void log_world_end(void);
+/* From now on, the first group's entries after `epoch` are compared among the `lost` nodes and
+ * among the others, but not between the two. The others must not have applied any of them yet.
+ * `lost` is indexed by node and must stay valid until log_world_end(). */
+void log_allow_fork(const bool *lost, uint64_t epoch);
 void log_start(size_t node);
 void log_start_all(void);
 /* CREATE KEYSPACE `name` by a client of that node, against its snapshot as it is. */

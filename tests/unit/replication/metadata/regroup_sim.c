@@ -159,6 +159,20 @@ static bool is_regrouped(const struct run *r)
     return true;
 }
 
+/* A recovery completes the entry that a survivor has accepted, because it may have been chosen. A
+ * lost majority may have chosen another one in its place, which no survivor can know (decision 26).
+ * Until the first recovery begins, all logs must agree. */
+static void allow_fork(const struct run *r)
+{
+    uint64_t shared = 0;
+    if (r->keeps_everything || lw.lost)
+        return;
+    for (size_t i = 0; i < lw.w.options.nodes; i++)
+        if (!r->lost[i] && cluster_node_is_up(&lw.w.nodes[i]) && log_epoch(i) > shared)
+            shared = log_epoch(i);
+    log_allow_fork(r->lost, shared);
+}
+
 /* Until it is done, whatever happens to those who do it. */
 static void regroup(struct run *r)
 {
@@ -173,6 +187,7 @@ static void regroup(struct run *r)
         cluster_run(&lw.w, rng_below(&r->rng, 3000) * CLUSTER_MS);
         start_survivors(r);
         cluster_run(&lw.w, CLUSTER_S);
+        allow_fork(r);
         order(r, draw(r, false));
         if (rng_chance(&r->rng, 30))
             order(r, draw(r, false));
@@ -199,6 +214,8 @@ static void judge(const struct run *r, size_t node)
         total.gone += !there && c->change.outcome.rc == BASE_OK;
         if (c->change.outcome.rc == BASE_OK && !there && (!by_lost || r->keeps_everything))
             cluster_fail(&lw.w, "%s was acknowledged by node %zu and is gone", c->name, c->node);
+        if (c->change.outcome.rc == BASE_E_STALE && by_lost && !r->keeps_everything)
+            continue; /* a survivor may have completed it: see allow_fork() */
         if (c->change.outcome.rc != BASE_OK && c->change.outcome.rc != BASE_E_UNKNOWN && there)
             cluster_fail(&lw.w, "%s was refused (%s) and is there", c->name,
                          base_err_words(c->change.outcome.rc));
