@@ -365,6 +365,7 @@ bool repli_join_owns_host_id(const struct repl *repl)
 
 static void as_joiner(struct repl *repl, const struct ring_member *self)
 {
+    repl->join->is_bootstrapping = !self->left_out;
     if (repl->join->phase != REPLI_JOIN_COPYING)
         repli_join_enter(repl, REPLI_JOIN_COPYING,
                          self->left_out
@@ -660,6 +661,14 @@ static void catch_up(struct repl *repl)
     repli_join_step_after(repl, RETRY_NS);
 }
 
+/* The members have cancelled this node's join, but the ring lists the node until the pending ranges
+ * have moved. It joins again after that. */
+static void await_removal(struct repl *repl)
+{
+    ask_for_news(repl);
+    repli_join_step_after(repl, RETRY_NS);
+}
+
 static void step(struct repl *repl)
 {
     struct repli_join *j = repl->join;
@@ -677,6 +686,9 @@ static void step(struct repl *repl)
             BASE_SLICE_ARG(ring->cluster_name), BASE_SLICE_ARG(repl->config.cluster_name));
     else if (!base_uuid_equal(followed, nobody) && !base_uuid_equal(followed, ring->cluster_id))
         repli_join_refuse(repl, "the metadata log that was fetched is another cluster's");
+    else if (self >= 0 && ring->members[self].gone && j->phase == REPLI_JOIN_COPYING &&
+             j->is_bootstrapping)
+        await_removal(repl);
     else if (self >= 0 && ring->members[self].state != RING_MEMBER_JOINING)
         as_member(repl, &ring->members[self]);
     else if (self >= 0)

@@ -73,6 +73,7 @@ struct repli_join {
     int64_t *tokens;
     unsigned joins;               /* begun */
     bool loss_told;               /* … of the one to be replaced */
+    bool is_bootstrapping;        /* in COPYING: this node has never been a full member */
     uint64_t replace_since_ns;    /* looking whether the one to be replaced is dead; 0: not yet */
     struct repli_call check_call; /* CHECKING */
     struct repli_call news_call;  /* while another joins */

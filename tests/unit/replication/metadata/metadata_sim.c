@@ -27,8 +27,9 @@
 
 /* Seeds that once failed. 215: a guest's change, told to be refused, was proposed again when its
  * message came a second time. 427: a guest started anew counts its messages from one again. 2353:
- * an acceptor whose disk answers at once took a vote for one entry along to the next. */
-static const uint64_t regressions[] = {215, 427, 2353};
+ * an acceptor whose disk answers at once took a vote for one entry along to the next. 335: a node
+ * whose join was cancelled left for good instead of joining again. */
+static const uint64_t regressions[] = {215, 335, 427, 2353};
 
 struct counts {
     uint64_t ok, stale, unavailable, unknown, other, kills, epochs, installs;
