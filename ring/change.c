@@ -498,7 +498,8 @@ static void edit_members(struct ring_state *next, const struct ring_change *c)
     } else if (ringi_leaves_out(c->kind)) {
         m->state = RING_MEMBER_JOINING;
         m->left_out = true;
-        m->voter = false;
+        /* A member that rebuilds is up, and the majority may depend on its vote. */
+        m->voter = m->voter && c->kind == RING_CHANGE_REBUILD;
     } else if (c->kind == RING_CHANGE_READY && m->left_out) {
         take_back(next, m);
     } else if (c->kind == RING_CHANGE_ADDRESS) {

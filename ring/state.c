@@ -9,8 +9,8 @@
  *  3. `ring` holds the members' tokens and no others, ascending; ring_members says whose they are;
  *  4. moves are of keyspaces that are named once, ascend and do not overlap; their sets name
  *     members once, and who lacks rows is among the owners to come;
- *  5. where there are members, at least one is NORMAL and a voter, at most RING_VOTERS_MAX are
- *     voters, all of them NORMAL, and the cluster has its id and name; where there are none, it has
+ *  5. where there are members, at least one is NORMAL, one to RING_VOTERS_MAX are voters, each of
+ *     them NORMAL or left out, and the cluster has its id and name; where there are none, it has
  *     neither. */
 #include "base/checksum.h"
 #include "base/json.h"
@@ -241,7 +241,7 @@ const char *ringi_member_fault(const struct ring_member *m)
         return "it speaks no version";
     if (!ringi_time_valid(m->repaired_s))
         return "the time of its repair is none";
-    if (m->voter && m->state != RING_MEMBER_NORMAL)
+    if (m->voter && m->state != RING_MEMBER_NORMAL && !m->left_out)
         return "it votes, and has not joined or is leaving";
     if (!ring_address_is_valid(m->address))
         return "its address is not HOST:PORT";
