@@ -24,6 +24,7 @@ struct replay_op {
     struct base_read cmd;
     struct base_range range;
     struct base_buf value, mutations; /* the record; what is written */
+    int64_t created_us;
     struct repl_write write;
 };
 
@@ -116,10 +117,10 @@ static void replay_written(struct repl_write *write)
 /* What may still be written. */
 static int filter(struct repl *repl, struct replay_op *op, size_t *count)
 {
-    int64_t created_us, now_s = repli_now_s(repl);
+    int64_t now_s = repli_now_s(repl);
     struct base_slice mutations;
     *count = 0;
-    if (!repli_kept_value_get(base_buf_view(&op->value), &created_us, &mutations)) {
+    if (!repli_kept_value_get(base_buf_view(&op->value), &op->created_us, &mutations)) {
         base_logf(repl->ports.log, BASE_LOG_ERROR, "batchlog: a damaged batch is given up");
         return BASE_OK;
     }
@@ -127,7 +128,7 @@ static int filter(struct repl *repl, struct replay_op *op, size_t *count)
     int rc = BASE_OK;
     struct base_mutation m;
     struct base_slice bytes;
-    while (rc == BASE_OK && repli_kept_next(repl, &in, created_us, now_s, &m, &bytes)) {
+    while (rc == BASE_OK && repli_kept_next(repl, &in, op->created_us, now_s, &m, &bytes)) {
         rc = base_buf_put_slice(&op->mutations, bytes);
         ++*count;
     }
@@ -151,7 +152,7 @@ static void row_was_read(struct repl *repl, struct replay_op *op)
     op->write.what.mutation_count = count;
     op->write.what.consistency = BASE_CL_ONE;
     op->write.done = replay_written;
-    repli_write_settle(repl, &op->write);
+    repli_write_replay(repl, &op->write, op->created_us);
 }
 
 static void read_done(struct repl_store_op *store_op)
@@ -164,7 +165,7 @@ static void replay(struct repl *repl, struct repli_kept *kept)
 {
     struct replay_op *op = replay_op_new(repl, kept);
     struct base_err err;
-    if (!op || repli_write_refused(repl, false, &err) != BASE_OK) {
+    if (!op || repl->is_too_old || repli_write_refused(repl, false, &err) != BASE_OK) {
         if (op)
             replay_op_free(op);
         repli_kept_later(repl, kept);

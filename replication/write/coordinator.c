@@ -228,8 +228,8 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
          hold = op->write && repli_is_guest(repl) && !op->settle;
     if (!hold && !op->settle && op->log == REPLI_LOG_NONE && !(any && op->write)) {
         slot->hint = REPLI_HINT_KEPT; /* as far as anybody waits for it */
-        repli_hint_put(repl, slot->host_id, op->epoch, unit->body, unit->mutation_count, NULL,
-                       NULL);
+        repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,
+                             unit->mutation_count, NULL, NULL);
         return;
     }
     slot->hint = REPLI_HINT_PENDING;
@@ -241,8 +241,8 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
         unit->scopes[0].open++;
     if (op->write && !op->settle) /* the client's deadline holds for its hints too */
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
-    repli_hint_put(repl, slot->host_id, op->epoch, unit->body, unit->mutation_count, hint_done,
-                   slot);
+    repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,
+                         unit->mutation_count, hint_done, slot);
 }
 
 /* Sending. */
@@ -570,14 +570,28 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
 
 enum origin { BY_CLIENT, BY_NODE, BY_LEADER };
 
-/* deadline_ns: of a write that is planned anew; 0: as it says. */
+/* The epoch that this node has just learned may have moved the purge horizon past a replay. */
+static bool may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us)
+{
+    struct base_reader in = base_reader(write->what.mutations);
+    struct base_mutation m;
+    struct base_slice bytes;
+    size_t count = 0;
+    while (repli_kept_next(repl, &in, deferred_us, repli_now_s(repl), &m, &bytes))
+        count++;
+    return count == write->what.mutation_count && !repl->is_too_old;
+}
+
+/* deadline_ns: of a write that is planned anew; 0: as it says. deferred_us: as in the op. */
 static void start_write(struct repl *repl, struct repl_write *write, enum origin origin,
-                        uint64_t deadline_ns)
+                        uint64_t deadline_ns, int64_t deferred_us)
 {
     struct base_err *err = &write->outcome.err;
     size_t cost = write->what.mutations.len + REPLI_WRITE_OP_COST;
     int rc = repli_write_refused(repl, origin == BY_CLIENT, err);
     struct repli_write_op *op = NULL;
+    if (rc == BASE_OK && deadline_ns && deferred_us && !may_replay(repl, write, deferred_us))
+        rc = base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
     if (rc == BASE_OK && origin == BY_LEADER)
         repli_enter(repl, cost); /* it was let in before it was written here */
     else if (rc == BASE_OK && !repli_admit(repl, cost))
@@ -593,6 +607,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     if (rc == BASE_OK) {
         op->settle = origin == BY_NODE;
         op->leads = origin == BY_LEADER;
+        op->deferred_us = deferred_us;
         op->again = deadline_ns > 0;
         if (deadline_ns)
             op->deadline_ns = deadline_ns;
@@ -640,23 +655,28 @@ void repl_write_start(struct repl *repl, struct repl_write *write)
     else if (write->what.condition.len)
         repli_conditional_start(repl, write);
     else
-        start_write(repl, write, BY_CLIENT, 0);
+        start_write(repl, write, BY_CLIENT, 0, 0);
     repli_event_end(repl);
 }
 
-void repli_write_settle(struct repl *repl, struct repl_write *write)
+void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us)
 {
     BASE_ASSERT(repl->depth > 0 && write->done && !write->what.logged &&
                 !write->what.condition.len);
     outcome_begin(write);
-    start_write(repl, write, BY_NODE, 0);
+    start_write(repl, write, BY_NODE, 0, deferred_us);
+}
+
+void repli_write_settle(struct repl *repl, struct repl_write *write)
+{
+    repli_write_replay(repl, write, 0);
 }
 
 void repli_write_lead(struct repl *repl, struct repl_write *write)
 {
     BASE_ASSERT(repl->depth > 0 && write->done);
     outcome_begin(write);
-    start_write(repl, write, BY_LEADER, 0);
+    start_write(repl, write, BY_LEADER, 0, 0);
 }
 
 /* Planned anew, under the snapshot at hand: those that have it already take it once more. */
@@ -664,6 +684,7 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
 {
     struct repl_write *write = op->write;
     const uint64_t deadline_ns = op->deadline_ns;
+    const int64_t deferred_us = op->deferred_us;
     const enum origin origin = op->settle ? BY_NODE : op->leads ? BY_LEADER : BY_CLIENT;
     op->write = NULL;
     op->dropped = true;
@@ -672,7 +693,7 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     repl->stats.writes -= origin == BY_CLIENT;
     if (op->pending == 0)
         op_free(repl, op);
-    start_write(repl, write, origin, deadline_ns);
+    start_write(repl, write, origin, deadline_ns, deferred_us);
 }
 
 static void replan_fired(struct repl *repl, struct repli_timer *timer)

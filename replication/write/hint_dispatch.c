@@ -48,6 +48,7 @@ struct repli_hint_pass {
     /* the step under way: some hints of the page */
     struct base_buf send, rewrite;
     size_t rewrite_count;
+    int64_t rewrite_deferred_us; /* when the oldest mutation in `rewrite` was first deferred */
     uint64_t step_hints, step_bytes, step_sent;
     int64_t step_upto_us;
     struct repli_call call;
@@ -255,9 +256,11 @@ static int take_hint(struct repl *repl, struct repli_hint_pass *pass, struct bas
     struct base_slice bytes;
     while (rc == BASE_OK && repli_kept_next(repl, &in, created_us, now_s, &m, &bytes)) {
         bool to_host =
-            created_us >= repl->hints->fence_us && host_owns(repl, pass->host, member, &m);
+            pass->step_upto_us >= repl->hints->fence_us && host_owns(repl, pass->host, member, &m);
         rc = base_buf_put_slice(to_host ? &pass->send : &pass->rewrite, bytes);
         pass->rewrite_count += !to_host;
+        if (!to_host && created_us < pass->rewrite_deferred_us)
+            pass->rewrite_deferred_us = created_us;
         written++;
     }
     if (rc == BASE_OK && written == 0)
@@ -274,6 +277,7 @@ static bool collect(struct repl *repl, struct repli_hint_pass *pass, int *rc)
     base_buf_reset(&pass->send);
     base_buf_reset(&pass->rewrite);
     pass->rewrite_count = 0;
+    pass->rewrite_deferred_us = INT64_MAX;
     pass->step_hints = pass->step_bytes = pass->step_sent = 0;
     *rc = BASE_OK;
     while (*rc == BASE_OK && base_reader_left(&pass->at) > 0 &&
@@ -330,7 +334,7 @@ static void write_anew(struct repl *repl, struct repli_hint_pass *pass, struct b
     pass->write.what.mutation_count = count;
     pass->write.what.consistency = BASE_CL_ONE;
     pass->write.done = written;
-    repli_write_settle(repl, &pass->write);
+    repli_write_replay(repl, &pass->write, pass->rewrite_deferred_us);
 }
 
 static void answered(struct repl *repl, struct repli_call *call, int rc,
@@ -355,7 +359,7 @@ static void pass_step(struct repl *repl, struct repli_hint_pass *pass)
     for (;;) {
         if (repl->closing)
             return; /* repli_hint_pass_close ends it */
-        if (!may_dispatch(repl, pass->host) && pass->host->count > 0) {
+        if (repl->is_too_old || (!may_dispatch(repl, pass->host) && pass->host->count > 0)) {
             pass_fail(repl, pass); /* paused, or it went: the rest later */
             return;
         }

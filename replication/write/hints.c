@@ -210,14 +210,15 @@ static void put_stored(struct repl_store_op *op)
 }
 
 static int put_encode(struct repl *repl, struct repli_hint_put *put, struct base_slice mutations,
-                      size_t mutation_count, int32_t ttl)
+                      size_t mutation_count, int64_t deferred_us, int32_t ttl)
 {
     struct base_buf value;
     uint8_t ckey[REPLI_HINT_CKEY_LEN];
     repli_hint_ckey(ckey, put->created_us, BASE_KEY_AT);
     base_buf_init(&value, SIZE_MAX);
     base_buf_init(&put->group, SIZE_MAX);
-    int rc = repli_kept_value_put(&value, put->created_us, mutation_count, mutations);
+    int rc = repli_kept_value_put(&value, deferred_us ? deferred_us : put->created_us,
+                                  mutation_count, mutations);
     put->size = (size_t)repli_hint_cost(value.len);
     put->expiry_s = put->created_us / 1000000 + ttl;
     if (rc == BASE_OK)
@@ -247,9 +248,9 @@ static int check_put(struct repl *repl, struct base_slice mutations, size_t muta
                : BASE_OK;
 }
 
-static int put_start(struct repl *repl, struct base_uuid host_id, struct base_slice mutations,
-                     size_t mutation_count, void (*done)(struct repl *repl, void *ctx, int rc),
-                     void *ctx)
+static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferred_us,
+                     struct base_slice mutations, size_t mutation_count,
+                     void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
 {
     int32_t ttl;
     int rc = check_put(repl, mutations, mutation_count, &ttl);
@@ -270,7 +271,7 @@ static int put_start(struct repl *repl, struct base_uuid host_id, struct base_sl
     put->created_us = repl->ports.timestamp(repl->ports.ctx);
     put->done = done;
     put->ctx = ctx;
-    rc = put_encode(repl, put, mutations, mutation_count, ttl);
+    rc = put_encode(repl, put, mutations, mutation_count, deferred_us, ttl);
     if (rc != BASE_OK) {
         repl->stats.hints_failed++;
         put_free(repl, put);
@@ -318,7 +319,7 @@ static void entrusted_end(struct repl *repl, struct repli_entrusted *hint, int r
     /* who leaves keeps it as long as there is nobody: it does not go before it has handed it over
      * */
     if (rc != BASE_OK && !repli_is_guest(repl) && !repl->closing &&
-        put_start(repl, hint->host_id,
+        put_start(repl, hint->host_id, 0,
                   base_slice(hint->body.data + sizeof hint->host_id.b,
                              hint->body.len - sizeof hint->host_id.b),
                   hint->mutation_count, done, ctx) == BASE_OK) {
@@ -409,9 +410,9 @@ static int entrust(struct repl *repl, struct base_uuid host_id, struct base_slic
     return BASE_OK;
 }
 
-void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
-                    struct base_slice mutations, size_t mutation_count,
-                    void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
+void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                          int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
+                          void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
 {
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX);
@@ -420,10 +421,17 @@ void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
     if (rc == BASE_OK)
         rc = repli_is_guest(repl) || repli_is_leaving(repl)
                  ? entrust(repl, host_id, mutations, mutation_count, done, ctx)
-                 : put_start(repl, host_id, mutations, mutation_count, done, ctx);
+                 : put_start(repl, host_id, deferred_us, mutations, mutation_count, done, ctx);
     base_buf_fini(&stamped);
     if (rc != BASE_OK && done)
         done(repl, ctx, rc);
+}
+
+void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                    struct base_slice mutations, size_t mutation_count,
+                    void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
+{
+    repli_hint_put_dated(repl, host_id, epoch, 0, mutations, mutation_count, done, ctx);
 }
 
 /* HINT: a guest asks, or who leaves. */

@@ -126,6 +126,7 @@ struct repli_write_op {
     struct base_arena arena;
     struct repli_timer timer;
     uint64_t started_ns, deadline_ns, epoch;
+    int64_t deferred_us; /* of repli_write_replay; 0 for any other write */
     size_t admitted;
     struct repli_unit *units, **units_end;
     size_t unit_count, unmet, partition_count;
@@ -170,6 +171,16 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
  * (its tombstones may be gone). False: there is none. */
 bool repli_kept_next(struct repl *repl, struct base_reader *in, int64_t created_us, int64_t now_s,
                      struct base_mutation *m, struct base_slice *out);
+/* Writes mutations from hints or the batchlog as repli_write_settle does. `deferred_us` is the
+ * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
+ * inherit that time. If the write must be planned again and repli_kept_next no longer accepts all
+ * of its mutations, it fails, and the caller filters them again at its next attempt. */
+void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us);
+/* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. A
+ * hint that another member keeps for this node does not retain its age. */
+void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                          int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
+                          void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
 /* The smallest gc_grace_seconds of the mutations' tables that are there; -1: damaged, or none
  * is. */
 int32_t repli_min_gc_grace(const struct repl *repl, struct base_slice mutations,
