@@ -192,10 +192,15 @@ START_TEST(events_of_members)
     daemon_open(1, NULL);
     expect_node(&d, CQL_EVENT_TOPOLOGY_CHANGE, "NEW_NODE", 2, native_port(1));
     expect_node(&c, CQL_EVENT_STATUS_CHANGE, "UP", 2, native_port(1));
+    const uint16_t first_port = native_port(1);
     daemon_close(1);
     expect_node(&c, CQL_EVENT_STATUS_CHANGE, "DOWN", 2, 0);
     daemon_open(1, NULL);
     expect_node(&c, CQL_EVENT_STATUS_CHANGE, "UP", 2, native_port(1));
+    if (native_port(1) != first_port) { /* to a driver, another endpoint is another node */
+        expect_node(&d, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", 2, first_port);
+        expect_node(&d, CQL_EVENT_TOPOLOGY_CHANGE, "NEW_NODE", 2, native_port(1));
+    }
     ck_assert(client_is_quiet(&d, 100));
     announce(1, 0); /* alive, and serves no clients for a while: nothing else changes */
     expect_node(&c, CQL_EVENT_STATUS_CHANGE, "DOWN", 2, 0);
