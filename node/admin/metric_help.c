@@ -1,5 +1,5 @@
-/* What each metric says, in its order: the HELP lines of /metrics, and the table in
- * docs/operations.md, which a test compares. */
+/* The HELP lines of /metrics, which a test compares with the table in docs/operations.md. The
+ * entries must be sorted by name, for a binary search. */
 #include "node/admin/metrics.h"
 
 #include <stdlib.h>
@@ -30,6 +30,7 @@ static const struct help {
     {"degraded", "1 while the node is in the degraded state that the label names"},
     {"digest_mismatches_total", "reads whose replicas differed"},
     {"disk_bytes", "size of all SSTables"},
+    {"fences_healed_total", "fences that this node has cleared without an operator"},
     {"flushed_bytes_total", "bytes written by flushes"},
     {"flushes_total", "memtables flushed"},
     {"gossip_bytes_total", "bytes of gossip"},
@@ -97,12 +98,11 @@ static const struct help {
      "prepared statements gone for want of room: `prepared_statements_cache_size`"},
     {"read_repairs_total", "repairs sent to replicas"},
     {"ready", "1 while `/readyz` succeeds"},
+    {"refetch_bytes_total", "bytes of rows fetched from other replicas to heal fences"},
+    {"refetch_failures_total", "attempts to refetch a fenced range that failed and were repeated"},
     {"repair_compared_bytes_total", "rows compared with other replicas"},
     {"repair_failures_total", "ranges whose replicas could not all be compared"},
     {"repaired_ranges_total", "ranges whose replicas are equal now"},
-    {"fences_healed_total", "fences that this node has cleared without an operator"},
-    {"refetch_bytes_total", "bytes of rows fetched from other replicas to heal fences"},
-    {"refetch_failures_total", "attempts to refetch a fenced range that failed and were repeated"},
     {"repaired_timestamp_seconds",
      "all replicas have all deletions that are older: they are forgotten after gc_grace_seconds"},
     {"request_failures_total", "by type: requests that a replica answered with an error"},
