@@ -16,6 +16,14 @@ struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id)
     return NULL;
 }
 
+bool repli_table_has_fence(const struct repl *repl, struct base_uuid table_id)
+{
+    for (size_t i = 0; i < repl->fence_count; i++)
+        if (base_uuid_equal(repl->fences[i].range.table_id, table_id))
+            return true;
+    return false;
+}
+
 void repli_fences_notify(struct repl *repl)
 {
     if (repl->closing)

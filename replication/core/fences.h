@@ -32,6 +32,8 @@ void repli_fences_notify(struct repl *repl);
 void repli_fences_notify_later(struct repl *repl);
 /* Returns the fence with this id, or NULL. */
 struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id);
+/* Returns whether any token range of the table is fenced. */
+bool repli_table_has_fence(const struct repl *repl, struct base_uuid table_id);
 /* Returns whether the table has fences that are all expected to heal soon. Refreshes the list. */
 bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
 void repli_fences_close(struct repl *repl);

@@ -31,6 +31,7 @@
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
+#include "replication/core/fences.h"
 #include "replication/replication.h"
 #include "replication/write/batchlog_private.h"
 #include "replication/write/write.h"
@@ -458,7 +459,7 @@ int repli_batchlog_keep(struct repl *repl, struct repli_batch_keeper *keeper)
     return rc;
 }
 
-/* The scan at start. */
+/* The scan, at start and after corruption. */
 
 struct scan_op {
     struct repl_store_op store_op;
@@ -546,6 +547,14 @@ static void scan(struct repl *repl, struct repli_timer *timer)
         scanned(repl, op);
 }
 
+/* The lost block may have held the tombstones of finished batches, whose rows are then visible
+ * again. The scan that finds them is repeated until the fence is cleared. */
+static void batchlog_on_fences(struct repl *repl)
+{
+    if (repli_table_has_fence(repl, repl_batches_table_id))
+        repli_timer_arm_after(repl, &repl->batchlog->scan_timer, SCAN_AGAIN_NS);
+}
+
 /* The part. */
 
 static int batchlog_open(struct repl *repl, struct base_err *err)
@@ -591,4 +600,5 @@ const struct repli_part repli_batchlog_part = {
     .start = batchlog_start,
     .close = batchlog_close,
     .handle = batchlog_handle,
+    .on_fences = batchlog_on_fences,
 };

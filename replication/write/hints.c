@@ -685,9 +685,8 @@ static void expiry_check(struct repl *repl, struct repli_timer *timer)
  * scan that finds them is repeated until the fence is cleared. */
 static void hints_on_fences(struct repl *repl)
 {
-    for (size_t i = 0; i < repl->fence_count; i++)
-        if (base_uuid_equal(repl->fences[i].range.table_id, repl_hints_table_id))
-            repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
+    if (repli_table_has_fence(repl, repl_hints_table_id))
+        repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
 }
 
 /* The part. */

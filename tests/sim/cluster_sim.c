@@ -102,6 +102,11 @@ static const struct {
     {761, SCENE_REGISTERS},
     /* a copy went on while its range had just stopped moving (replication/streaming/copies.c) */
     {817, SCENE_REGISTERS},
+    /* a corrupt block held the tombstones of finished batches, and their rows were not found again
+     * (replication/write/batchlog.c) */
+    {3878, SCENE_DRAWN},
+    {4784, SCENE_DRAWN},
+    {4938, SCENE_DRAWN},
 };
 
 struct run {

@@ -351,6 +351,34 @@ START_TEST(corrupt_hints_do_not_stall_delivery)
 }
 END_TEST
 
+/* The second SSTable of the batchlog holds the tombstone of the entry in the first. */
+START_TEST(batch_that_lost_its_tombstone_is_finished_again)
+{
+    struct wt_write write;
+    char first[CC_PATH_LEN], second[CC_PATH_LEN];
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    wt_write_init(&write, BASE_CL_ALL);
+    write.write.what.logged = true;
+    wt_add(&write, 0, 0, 1, "v", 0);
+    wt_add(&write, 0, 1, 1, "v", 0);
+    wt_begin(&write, 0);
+    ck_assert_int_eq(wt_finish(&write), BASE_OK);
+    wt_write_fini(&write);
+    ck_assert_uint_eq(wt_count(1, repl_batches_table_id), 1);
+    ck_assert(cc_find_sstable(&w.nodes[1], repl_batches_table_id, 0, first));
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_eq(wt_count(1, repl_batches_table_id), 0);
+    ck_assert(cc_find_sstable(&w.nodes[1], repl_batches_table_id, 0, second));
+    flip(1, repl_batches_table_id, strcmp(first, second) == 0, 50);
+    ck_assert(!cc_verify(&w.nodes[1]));
+    ck_assert(heals());
+    ck_assert_uint_eq(wt_count(1, repl_batches_table_id), 1);
+    cluster_run(&w, 20 * CLUSTER_S);
+    ck_assert_uint_eq(wt_count(1, repl_batches_table_id), 0);
+    wt_end();
+}
+END_TEST
+
 /* Paxos. */
 
 static int insert_if_absent(size_t coordinator, int k, const char *v)
@@ -440,6 +468,7 @@ int main(void)
     tcase_add_test(tcase, corrupt_node_is_decommissioned);
     tcase_add_test(tcase, counter_shard_is_not_reused);
     tcase_add_test(tcase, corrupt_hints_do_not_stall_delivery);
+    tcase_add_test(tcase, batch_that_lost_its_tombstone_is_finished_again);
     tcase_add_test(tcase, acceptor_abstains_until_it_is_safe);
     tcase_add_test(tcase, acceptor_recovers_with_two_replicas);
     suite_add_tcase(suite, tcase);
