@@ -332,7 +332,7 @@ struct lsm_stats {
 };
 void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats);
 void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats);
-/* Adds the store's degraded states to `report` (base/health/degraded.h). Any thread; no I/O. */
+/* Adds the store's degraded states to `report`. Any thread; no I/O but listing set-aside files. */
 void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report);
 
 /* Offline tools (ringlet sstable); files that may be damaged: lsm/inspect.h. */

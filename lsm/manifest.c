@@ -281,7 +281,7 @@ static void apply_unfence(struct lsmi_manifest *m, struct base_uuid table)
     for (size_t i = 0; i < m->fence_count; i++)
         if (!base_uuid_equal(m->fences[i].table_id, table))
             m->fences[kept++] = m->fences[i];
-    m->rewrite |= kept == 0 && m->fence_count > 0; /* older versions can read the new file again */
+    m->has_cleared_fences |= kept == 0 && m->fence_count > 0;
     m->fence_count = kept;
 }
 
@@ -491,7 +491,7 @@ static int rewrite(struct lsmi_manifest *m, struct base_err *err)
     if (m->number)
         (void)!base_fs_remove(m->fs, path, NULL); /* if it stays, nobody reads it */
     next.synced = next.live_size = next.offset;
-    next.rewrite = next.unconfirmed = false;
+    next.rewrite = next.unconfirmed = next.has_cleared_fences = false;
     next.attempts = 0;
     *m = next;
     return BASE_OK;
@@ -506,7 +506,7 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
     if (rc != BASE_OK)
         return base_err_set(err, rc, "manifest: out of memory");
     bool large = m->offset > REWRITE_MIN && m->offset > 4 * m->live_size;
-    if ((m->rewrite || large) && (rc = rewrite(m, err)) != BASE_OK)
+    if ((m->rewrite || m->has_cleared_fences || large) && (rc = rewrite(m, err)) != BASE_OK)
         return rc;
     rc = record_append(m, LSM_RECORD_EDIT, edit, true, err);
     if (rc != BASE_OK) {
@@ -519,6 +519,11 @@ int lsmi_manifest_commit(struct lsmi_manifest *m, struct base_slice edit, struct
     if (record_append(m, LSM_RECORD_MARK, (struct base_slice){0}, false, NULL) != BASE_OK)
         m->rewrite = true;
     return BASE_OK;
+}
+
+int lsmi_manifest_remove_cleared_fences(struct lsmi_manifest *m, struct base_err *err)
+{
+    return m->has_cleared_fences ? rewrite(m, err) : BASE_OK;
 }
 
 /* Reading. */

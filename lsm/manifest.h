@@ -61,6 +61,7 @@ struct lsmi_manifest {
     uint64_t attempts;
     /* a write failed: the file's end is unknown; the next commit makes a new one */
     bool rewrite;
+    bool has_cleared_fences; /* the file mentions fences, although the last one has been cleared */
 };
 
 /* Read it; make an empty one when there is no CURRENT. CORRUPT names file and offset; VERSION. */
@@ -71,6 +72,9 @@ BASE_MUST int lsmi_manifest_open_read_only(struct base_fs *fs, const char *dir,
                                            struct lsmi_manifest *m, struct base_err *err);
 /* Returns STALE if another process has written the manifest since it was read. */
 BASE_MUST int lsmi_manifest_check_unchanged(struct lsmi_manifest *m, struct base_err *err);
+/* Rewrites the file if it mentions cleared fences, which would keep older versions from reading it.
+ * The next commit does this too. After an error the old file is still valid. */
+BASE_MUST int lsmi_manifest_remove_cleared_fences(struct lsmi_manifest *m, struct base_err *err);
 void lsmi_manifest_close(struct lsmi_manifest *m);
 
 /* An edit: any number of changes that become durable together. The buffer is the caller's. */

@@ -575,6 +575,10 @@ int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_er
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
     for (size_t i = 0; i < store->table_cap; i++)
         lsmi_table_release(store->tables[i]);
+    struct base_err cause;
+    if (store->replayed && !store->options.read_only &&
+        lsmi_manifest_remove_cleared_fences(&store->manifest, &cause) != BASE_OK)
+        base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
     int log_rc = lsmi_log_close(store->log, rc == BASE_OK ? err : NULL);
     rc = rc == BASE_OK ? log_rc : rc;
     store_free(store);

@@ -12,6 +12,7 @@
 #include "base/health/degraded.h"
 #include "base/row/merge.h"
 #include "base/row/read.h"
+#include "lsm/sstable/format.h"
 
 struct lsmi_owned *lsmi_owned_new(const struct lsm_tokens *tokens, size_t count)
 {
@@ -169,6 +170,18 @@ static struct lsmi_owned *new_complement(const struct lsm_tokens *tokens, size_t
     return owned;
 }
 
+/* Returns BUSY with the reason why compactions have left rows behind. */
+static int describe_leftovers(struct lsm_table *table, struct base_err *err)
+{
+    struct lsm_fence fence;
+    pthread_mutex_lock(&table->lock);
+    if (lsmi_fence_find(table, INT64_MIN, INT64_MAX, true, &fence))
+        lsmi_fence_error(table->store, table->desc->desc.name, &fence, err);
+    pthread_mutex_unlock(&table->lock);
+    return fence.id ? base_err_wrap(err, BASE_E_BUSY, "a corrupt SSTable cannot be compacted")
+                    : base_err_set(err, BASE_E_BUSY, "the ranges are still being written");
+}
+
 int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
                       struct base_err *err)
 {
@@ -189,7 +202,7 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, 
     }
     lsmi_owned_release(swap_owned(table, owned));
     if (rc == BASE_OK && found)
-        rc = base_err_set(err, BASE_E_BUSY, "the ranges are still being written");
+        rc = describe_leftovers(table, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "discard rows");
 }
 
@@ -206,6 +219,8 @@ static int link_sstables(struct lsm_table *table, const char *dir, struct base_e
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < view->sstable_count; i++) {
         char from[LSMI_PATH_MAX], to[3 * LSMI_PATH_MAX];
+        if (!view->sstables[i]->file) /* a stand-in for a missing file */
+            continue;
         lsmi_sstable_path(table->store, lsmi_sst_info(view->sstables[i])->id, from);
         snprintf(to, sizeof to, "%s%s", dir, strrchr(from, '/'));
         rc = base_fs_link(table->store->options.fs, from, to, err);
@@ -225,11 +240,6 @@ int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens
     struct base_fs *fs = store->options.fs;
     char root[LSMI_PATH_MAX], dir[2 * LSMI_PATH_MAX];
     int rc = find_rows(table, tokens, count, linked, err);
-    if (rc == BASE_E_CORRUPT) { /* the readable blocks are worth keeping */
-        base_err_clear(err);
-        rc = BASE_OK;
-        *linked = true;
-    }
     if (rc != BASE_OK || !*linked)
         return rc;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);

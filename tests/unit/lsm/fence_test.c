@@ -291,6 +291,47 @@ START_TEST(discard_does_not_wait_for_healing)
 }
 END_TEST
 
+START_TEST(missing_file_is_skipped_by_set_aside_and_blocks_discard)
+{
+    static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
+    bool linked;
+    build_store(BASE_COMPRESS_LZ4);
+    store_put(&w, ROWS, 10, "the only row of its file");
+    OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
+    reopen();
+    OK(lsm_table_set_aside(w.table, &all, 1, &linked, &w.s.err));
+    ck_assert(linked);
+    ck_assert_int_eq(lsm_table_discard(w.table, &all, 1, &w.s.err), BASE_E_BUSY);
+    ck_assert_msg(strstr(w.s.err.text, "scrub"), "%s", w.s.err.text);
+    scrub();
+    OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
+    finish();
+}
+END_TEST
+
+static bool manifest_has_token(int64_t token)
+{
+    uint8_t encoded[8];
+    base_put_le64(encoded, (uint64_t)token);
+    sim_fs_walk(w.s.fs, note_path, "MANIFEST");
+    const struct base_slice bytes = sim_fs_bytes(w.s.fs, path);
+    return memmem(bytes.data, bytes.len, encoded, sizeof encoded) != NULL;
+}
+
+/* Earlier releases refuse a manifest that mentions a fence, even a cleared one. */
+START_TEST(clean_close_removes_cleared_fences_from_the_manifest)
+{
+    const int64_t token = INT64_C(0x1234567812345678);
+    build_store(BASE_COMPRESS_LZ4);
+    OK(lsm_fence_raise(w.s.store, STORE_T1, token, token, &w.s.err));
+    ck_assert(manifest_has_token(token));
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &w.s.err));
+    reopen();
+    ck_assert(!manifest_has_token(token));
+    finish();
+}
+END_TEST
+
 START_TEST(export_finds_corruption_and_is_refused)
 {
     static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
@@ -460,6 +501,8 @@ int main(void)
     tcase_add_test(tcase, missing_file_fences_its_bounds);
     tcase_add_test(tcase, io_error_fences_until_the_block_is_readable);
     tcase_add_test(tcase, discard_does_not_wait_for_healing);
+    tcase_add_test(tcase, missing_file_is_skipped_by_set_aside_and_blocks_discard);
+    tcase_add_test(tcase, clean_close_removes_cleared_fences_from_the_manifest);
     tcase_add_test(tcase, export_finds_corruption_and_is_refused);
     tcase_add_test(tcase, fenced_tombstones_are_not_purged);
     tcase_add_test(tcase, cleared_range_is_unrepaired);
