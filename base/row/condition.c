@@ -530,3 +530,20 @@ int base_conditions_judge(struct base_slice conditions, const struct base_table 
     }
     return rc;
 }
+
+int base_condition_rows_append(struct base_condition_rows *rows, struct base_arena *arena,
+                               struct base_slice ckey, struct base_slice row)
+{
+    if (rows->count == rows->cap) {
+        const size_t cap = rows->cap ? rows->cap * 2 : 8;
+        struct base_condition_row *items = base_arena_alloc(arena, cap * sizeof *items);
+        if (!items)
+            return BASE_E_NOMEM;
+        if (rows->count)
+            memcpy(items, rows->items, rows->count * sizeof *items);
+        rows->items = items;
+        rows->cap = cap;
+    }
+    rows->items[rows->count++] = (struct base_condition_row){ckey, row};
+    return BASE_OK;
+}

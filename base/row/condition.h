@@ -86,6 +86,14 @@ BASE_MUST int base_conditions_slices(struct base_arena *arena, struct base_slice
 struct base_condition_row {
     struct base_slice ckey, row;
 };
+/* A growing array of rows. A zeroed struct is empty. */
+struct base_condition_rows {
+    struct base_condition_row *items;
+    size_t count, cap;
+};
+/* Appends a row without copying its bytes. The array lives in `arena`. Returns NOMEM on failure. */
+BASE_MUST int base_condition_rows_append(struct base_condition_rows *rows, struct base_arena *arena,
+                                         struct base_slice ckey, struct base_slice row);
 /* Judge conditions that base_conditions_check has passed over the rows that are there (ascending;
  * there may be others): *hold, and `current` (appended) when they do not hold. CORRUPT, NOMEM,
  * LIMIT. */

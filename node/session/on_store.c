@@ -169,28 +169,15 @@ static int commit(struct node_session *session, const struct base_transaction *t
 
 struct rows {
     struct base_arena arena;
-    struct base_condition_row *items;
-    size_t count, cap;
+    struct base_condition_rows live;
 };
 
 static int add_row(struct rows *rows, struct base_slice ckey, struct base_slice row)
 {
-    if (rows->count == rows->cap) {
-        size_t cap = rows->cap ? rows->cap * 2 : 8;
-        struct base_condition_row *items = base_arena_alloc(&rows->arena, cap * sizeof *items);
-        if (!items)
-            return BASE_E_NOMEM;
-        if (rows->count)
-            memcpy(items, rows->items, rows->count * sizeof *items);
-        rows->items = items;
-        rows->cap = cap;
-    }
-    struct base_condition_row *to = &rows->items[rows->count];
-    int rc = base_arena_copy(&rows->arena, ckey, &to->ckey);
+    int rc = base_arena_copy(&rows->arena, ckey, &ckey);
     if (rc == BASE_OK)
-        rc = base_arena_copy(&rows->arena, row, &to->row);
-    rows->count += rc == BASE_OK;
-    return rc;
+        rc = base_arena_copy(&rows->arena, row, &row);
+    return rc == BASE_OK ? base_condition_rows_append(&rows->live, &rows->arena, ckey, row) : rc;
 }
 
 static int read_rows(struct node_session *session, const struct base_table *table,
@@ -202,7 +189,7 @@ static int read_rows(struct node_session *session, const struct base_table *tabl
     bool statics = cmd->slices.count == 0;
     int rc = node_read_open(session, table, cmd, consistency, &read, err);
     while (rc == BASE_OK && (rc = node_read_next(read, &row, err)) == BASE_OK && row.pkey.len) {
-        if (rows->count == 0 && row.static_row.len)
+        if (rows->live.count == 0 && row.static_row.len)
             rc = add_row(rows, (struct base_slice){0}, row.static_row);
         if (rc == BASE_OK && !statics && row.ckey.len)
             rc = add_row(rows, row.ckey, row.row);
@@ -234,10 +221,10 @@ static int judge_condition(struct node_session *session, const struct base_table
     if (rc == BASE_OK && slices.count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
     cmd.slices = (struct base_slices){0};
-    if (rc == BASE_OK && rows.count == 0 && table->static_count) /* else it came along */
+    if (rc == BASE_OK && rows.live.count == 0 && table->static_count) /* else it came along */
         rc = read_rows(session, table, &cmd, level, &rows, err);
     if (rc == BASE_OK)
-        rc = base_conditions_judge(what->condition, table, rows.items, rows.count, hold,
+        rc = base_conditions_judge(what->condition, table, rows.live.items, rows.live.count, hold,
                                    current ? current : &unused, err);
     base_buf_fini(&unused);
     base_arena_fini(&rows.arena);

@@ -89,29 +89,9 @@ bool repli_conditional_may_conflict(const struct base_mutation *m, int64_t newes
 
 struct rows {
     struct repli_judgement *j;
-    struct base_condition_row *stored, *live; /* the stored without the static row */
-    size_t stored_count, live_count, cap;
+    struct base_condition_rows stored, live; /* the stored without the static row */
     struct base_row_stats stats;
 };
-
-static int room(struct rows *r)
-{
-    if (r->stored_count + 1 < r->cap)
-        return BASE_OK;
-    size_t cap = r->cap ? r->cap * 2 : 8;
-    struct base_condition_row *stored = base_arena_alloc(&r->j->arena, cap * sizeof *stored);
-    struct base_condition_row *live = base_arena_alloc(&r->j->arena, cap * sizeof *live);
-    if (!stored || !live)
-        return BASE_E_NOMEM;
-    if (r->stored_count)
-        memcpy(stored, r->stored, r->stored_count * sizeof *stored);
-    if (r->live_count)
-        memcpy(live, r->live, r->live_count * sizeof *live);
-    r->stored = stored;
-    r->live = live;
-    r->cap = cap;
-    return BASE_OK;
-}
 
 /* The row as it is stored and, if it lives, as it is. */
 static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row,
@@ -124,9 +104,7 @@ static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row
     struct base_buf live;
     struct base_slice key;
     bool is_live;
-    int rc = room(r);
-    if (rc == BASE_OK)
-        rc = base_arena_copy(&r->j->arena, ckey, &key);
+    int rc = base_arena_copy(&r->j->arena, ckey, &key);
     if (rc == BASE_OK)
         rc = base_arena_copy(&r->j->arena, row, stored);
     if (rc == BASE_OK && !base_row_stats(row, &r->stats))
@@ -136,9 +114,9 @@ static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row
     base_buf_init_in_arena(&live, &r->j->arena, SIZE_MAX / 4);
     rc = base_row_purge(*stored, &purge, &live, NULL, &is_live);
     if (rc == BASE_OK && is_live && live.len)
-        r->live[r->live_count++] = (struct base_condition_row){key, base_buf_view(&live)};
+        rc = base_condition_rows_append(&r->live, &r->j->arena, key, base_buf_view(&live));
     if (rc == BASE_OK && key.len)
-        r->stored[r->stored_count++] = (struct base_condition_row){key, *stored};
+        rc = base_condition_rows_append(&r->stored, &r->j->arena, key, *stored);
     return rc;
 }
 
@@ -181,9 +159,9 @@ int repli_conditional_judge(struct repli_judgement *j, struct base_source *sourc
     if (r.stats.ts_max > j->newest_us)
         j->newest_us = r.stats.ts_max;
     if (rc == BASE_OK)
-        rc = base_conditions_judge(j->conditions, j->table, r.live, r.live_count, &j->hold,
+        rc = base_conditions_judge(j->conditions, j->table, r.live.items, r.live.count, &j->hold,
                                    &j->current, err);
     if (rc == BASE_OK && !j->hold)
-        j->ours = holds_mutation(j, &partition, r.stored, r.stored_count);
+        j->ours = holds_mutation(j, &partition, r.stored.items, r.stored.count);
     return rc;
 }
