@@ -8,29 +8,13 @@
 #include "node/admin/admin_private.h"
 #include "node/admin/render.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/fence_port.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 
 #define LOSS_WARNING                                                                               \
-    "Rows in the lost ranges may be missing or out of date, and deleted rows may return. If "      \
-    "other "                                                                                       \
-    "replicas have this data, run `ringlet repair -full` on this node."
-
-/* Returns a copy of all fences, which the caller frees. */
-static int list_fences(struct nodei_admin *call, struct lsm_fence **out, size_t *count)
-{
-    size_t capacity = 0;
-    *out = NULL;
-    while ((*count = lsm_fences_list(call->node->store, *out, capacity)) > capacity) {
-        free(*out);
-        capacity = 2 * *count;
-        if (!(*out = malloc(capacity * sizeof **out))) {
-            *count = 0;
-            return base_err_no_memory(call->err, "list fences");
-        }
-    }
-    return BASE_OK;
-}
+    "Rows in the lost ranges may be missing or out of date, and deleted rows may return. "         \
+    "If other replicas have this data, run `ringlet repair -full` on this node."
 
 struct progress {
     struct nodei_admin *call;
@@ -39,37 +23,41 @@ struct progress {
     uint64_t tables, ranges;
 };
 
-static void put_range(void *ctx, const struct lsm_fence *fence)
+static void put_range(struct progress *progress, int64_t first, int64_t last)
 {
-    struct progress *progress = ctx;
     struct nodei_admin *call = progress->call;
     progress->ranges++;
     base_json_open_object(&call->json);
     nodei_admin_slice(call, "keyspace", progress->keyspace);
     nodei_admin_slice(call, "table", progress->table);
     base_json_key(&call->json, "first_token");
-    base_json_i64(&call->json, fence->first);
+    base_json_i64(&call->json, first);
     base_json_key(&call->json, "last_token");
-    base_json_i64(&call->json, fence->last);
+    base_json_i64(&call->json, last);
     base_json_close_object(&call->json);
+}
+
+static void put_lost_range(void *ctx, const struct lsm_fence *fence)
+{
+    put_range(ctx, fence->first, fence->last);
 }
 
 static int verify_table(struct nodei_admin *call, const struct base_table *table,
                         struct lsm_table *stored, void *ctx)
 {
     struct progress *progress = ctx;
-    struct lsm_fence *fences = NULL;
+    struct repl_fence *fences = NULL;
     size_t count = 0;
     (void)stored;
     progress->keyspace = table->keyspace;
     progress->table = table->name;
     progress->tables++;
     int rc = lsm_verify(call->node->store, table->id, NULL, &progress->report, call->err);
-    if (rc == BASE_OK)
-        rc = list_fences(call, &fences, &count);
+    if (rc == BASE_OK && nodei_list_fences(call->node->store, &fences, &count) != BASE_OK)
+        rc = base_err_no_memory(call->err, "list fences");
     for (size_t i = 0; i < count; i++)
         if (base_uuid_equal(fences[i].table_id, table->id))
-            put_range(progress, &fences[i]);
+            put_range(progress, fences[i].first, fences[i].last);
     free(fences);
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* it was dropped meanwhile */
 }
@@ -82,8 +70,8 @@ static int scrub_table(struct nodei_admin *call, const struct base_table *table,
     progress->keyspace = table->keyspace;
     progress->table = table->name;
     progress->tables++;
-    int rc = lsm_scrub(call->node->store, table->id, NULL, &progress->report, put_range, progress,
-                       call->err);
+    int rc = lsm_scrub(call->node->store, table->id, NULL, &progress->report, put_lost_range,
+                       progress, call->err);
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
 }
 
@@ -103,7 +91,7 @@ static int scrub_local_tables(struct nodei_admin *call, struct progress *progres
     progress->keyspace = BASE_SLICE_LIT("system");
     for (size_t i = 0; i < BASE_COUNT(tables) && rc == BASE_OK; i++) {
         progress->table = base_slice_str(tables[i].name);
-        rc = lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report, put_range,
+        rc = lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report, put_lost_range,
                        progress, call->err);
     }
     return rc;

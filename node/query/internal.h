@@ -10,9 +10,9 @@
 struct nodei_query {
     void (*done)(struct nodei_query *query); /* after PENDING, once */
     void *ctx;
+    uint64_t read_timeout_ns; /* 0: read_request_timeout */
     /* After the end: */
-    uint64_t read_timeout_ns; /* set by the caller; 0: read_request_timeout */
-    int rc;                   /* NOTFOUND: its table is not there (yet) */
+    int rc; /* NOTFOUND: its table is not there (yet) */
     struct base_err err;
     struct cql_outcome outcome;
     /* Its own: */

@@ -58,9 +58,9 @@ BASE_MUST int repli_counters_open(struct repli_counters **out);
 void repli_counters_close(struct repl *repl, struct repli_counters *counters);
 BASE_MUST int repli_counter_leader_open(struct repl *repl, struct repli_counter_leader **out);
 void repli_counter_leader_close(struct repl *repl, struct repli_counter_leader *leader);
-/* Owners have changed: what we take over we may have had before. */
 /* Abandons this node's counter shard, whose latest value may be among the lost data. */
 void repli_counter_leader_on_fences(struct repl *repl);
+/* Owners have changed: what we take over we may have had before. */
 void repli_counter_leader_on_epoch(struct repl *repl, struct repli_counter_leader *leader);
 
 #endif
