@@ -98,6 +98,7 @@ libbase_la_SOURCES = \
 	base/type/value_sql.c \
 	base/type/value_text.c \
 	base/view/build.c \
+	base/view/check.c \
 	base/view/conditions.c \
 	base/view/rows.c \
 	base/view/view.h \

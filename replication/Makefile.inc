@@ -97,6 +97,8 @@ libreplication_la_SOURCES = \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \
 	replication/repair/sweep.c \
+	replication/repair/view_check.c \
+	replication/repair/view_check.h \
 	replication/availability.c \
 	replication/replication.c \
 	replication/replication.h \

@@ -426,24 +426,36 @@ static bool shows_written(const struct change *c)
     return false;
 }
 
+/* Finds the moving column's cell after the change (*now, valid if at->there), the view row that it
+ * selects, and the timestamp and path of its place. */
+static int find_current_place(struct change *c, struct base_cell *now, struct place *at,
+                              int64_t *ts, struct base_slice *order)
+{
+    const bool is_there = find_moving(c, c->of->after, now);
+    int rc = BASE_OK;
+    *at = (struct place){0};
+    *order = (struct base_slice){0};
+    if (is_there && has_value(now))
+        rc = find_place(c, now->value, at);
+    *ts = is_there ? now->ts : c->of->deletion.ts; /* what was there lost to that */
+    if (rc == BASE_OK)
+        rc = put_order(c, is_there ? now : NULL, order);
+    if (rc == BASE_OK && is_partitioned_by_spelling(c))
+        rc = rank_by_latest_write(c, ts, order);
+    return rc;
+}
+
 static int change_moving(struct change *c)
 {
     static const uint8_t there = 1;
     const struct basei_view_change *of = c->of;
     struct base_cell now, before, cell;
-    bool is_there = find_moving(c, of->after, &now),
-         was_there = find_moving(c, of->before, &before) && has_value(&before);
-    struct place at = {0};
-    int rc = BASE_OK;
-    if (is_there && has_value(&now))
-        rc = find_place(c, now.value, &at);
-    int64_t ts = is_there ? now.ts : of->deletion.ts; /* what was there lost to that */
-    struct base_slice order = {0};
-    if (rc == BASE_OK)
-        rc = put_order(c, is_there ? &now : NULL, &order);
+    const bool was_there = find_moving(c, of->before, &before) && has_value(&before);
     const bool by_spelling = is_partitioned_by_spelling(c);
-    if (rc == BASE_OK && by_spelling)
-        rc = rank_by_latest_write(c, &ts, &order);
+    struct place at;
+    struct base_slice order;
+    int64_t ts;
+    int rc = find_current_place(c, &now, &at, &ts, &order);
     if (rc == BASE_OK && was_there && !of->whole)
         rc = remove_from(c, of->before, &before, &at, ts, order);
     for (size_t i = 0; rc == BASE_OK && i < of->written_count; i++)
@@ -544,5 +556,42 @@ int basei_view_change(struct base_view_writer *w, const struct basei_view_change
             rc = c.moving ? change_moving(&c) : change_fixed(&c);
     }
     base_arena_fini(&arena);
+    return rc;
+}
+
+int basei_view_decode_key(const struct base_table *table, const struct base_view_row *row,
+                          struct base_arena *arena, struct base_slice **values,
+                          struct base_err *err)
+{
+    struct base_view_writer w = {.table = table};
+    const struct basei_view_change of = {.pkey = row->pkey, .ckey = row->ckey, .after = row->row};
+    struct change c = {.w = &w, .of = &of, .arena = arena, .err = err};
+    int rc = read_keys(&c);
+    *values = c.keys;
+    return rc;
+}
+
+int basei_view_locate_row(struct base_view_writer *w, const struct basei_view_change *of,
+                          struct base_arena *arena, struct basei_view_location *out,
+                          struct base_err *err)
+{
+    struct change c = {.w = w,
+                       .of = of,
+                       .arena = arena,
+                       .err = err,
+                       .view = w->only,
+                       .moving = base_view_moving(w->only, w->table)};
+    struct base_cell now;
+    struct place at = {0};
+    *out = (struct basei_view_location){0};
+    int rc = read_keys(&c);
+    if (rc == BASE_OK && c.moving)
+        rc = find_current_place(&c, &now, &at, &out->ts, &out->order);
+    if (rc == BASE_OK && !c.moving)
+        rc = find_latest_timestamp(&c, of->after, &out->ts);
+    if (rc == BASE_OK && !c.moving && of->after.len)
+        rc = find_place(&c, (struct base_slice){0}, &at);
+    out->pkey = at.pkey;
+    out->ckey = at.ckey;
     return rc;
 }

@@ -79,4 +79,32 @@ BASE_MUST int base_view_scan_rows(struct base_view_scan *scan, struct base_view_
                                   struct base_source *source, size_t size_bytes, bool *end,
                                   struct base_err *err);
 
+/* Checking a view against its base table (docs/decisions/0052). */
+
+/* A row of a view or of its base table. All three parts are encoded and borrowed. */
+struct base_view_row {
+    struct base_slice pkey, ckey, row;
+};
+/* Sets the keys of *out to those of the row in `table` that `row` of `view` is derived from. They
+ * are allocated in the arena, and out->row is empty. Returns CORRUPT or NOMEM on failure. */
+BASE_MUST int base_view_find_base_key(const struct base_table *table, const struct base_table *view,
+                                      const struct base_view_row *row, struct base_arena *arena,
+                                      struct base_view_row *out, struct base_err *err);
+
+struct base_view_check {
+    struct base_view_writer writer; /* `only` is the view; receives the deletions */
+    /* Also delete data that the base table has neither got nor superseded. If the write of that
+     * data still reaches the base table later, the view will not show it. */
+    bool deletes_lost;
+    uint64_t ahead_count; /* rows whose base row has only an older version of their data */
+};
+/* Appends a mutation that deletes the parts of `found` that its base row does not have, if there
+ * are any. `found` is the live part of a view row. `base` is the base row with its tombstones
+ * (base->row may be empty), and `covering` is the partition or range deletion over it. Both rows
+ * must have been read at the same `now_s`, and the base row after the view row. Returns CORRUPT,
+ * NOMEM or LIMIT on failure. */
+BASE_MUST int base_view_check_row(struct base_view_check *check, const struct base_view_row *found,
+                                  const struct base_view_row *base, struct base_deletion covering,
+                                  struct base_err *err);
+
 #endif

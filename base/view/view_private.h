@@ -28,4 +28,26 @@ struct basei_view_change {
 BASE_MUST int basei_view_change(struct base_view_writer *w, const struct basei_view_change *change,
                                 struct base_err *err);
 
+/* Sets *values to the partition key and clustering values of a row of `table`, in the order of its
+ * columns. They are allocated in the arena or borrowed from the row. Returns CORRUPT or NOMEM on
+ * failure. */
+BASE_MUST int basei_view_decode_key(const struct base_table *table, const struct base_view_row *row,
+                                    struct base_arena *arena, struct base_slice **values,
+                                    struct base_err *err);
+
+/* Where a base row belongs in a view. */
+struct basei_view_location {
+    struct base_slice pkey, ckey; /* empty if the view has no row for it */
+    /* With a moving column, the timestamp and path of the place cell, which is dead if there is no
+     * row. Otherwise `ts` is the greatest timestamp in the base row and its deletion. */
+    int64_t ts;
+    struct base_slice order;
+};
+/* Locates `change->after`, which may be empty, in the view `w->only`. The result is allocated in
+ * the arena. Returns CORRUPT or NOMEM on failure. */
+BASE_MUST int basei_view_locate_row(struct base_view_writer *w,
+                                    const struct basei_view_change *change,
+                                    struct base_arena *arena, struct basei_view_location *out,
+                                    struct base_err *err);
+
 #endif

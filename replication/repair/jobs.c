@@ -3,7 +3,8 @@
  * to be a full one. Where replicas give the same digest nothing is sent but that; where they differ
  * it is found out where (replication/read/compare.c), and then each gets what it lacks. Where one
  * difference follows the other, whole pages are mended at once: so bytes and round trips go with
- * what differs.
+ * what differs. Last, the range's materialized views are checked against their base tables
+ * (view_check.h).
  *
  * Invariants:
  *  1. A job is in the list from start until `done`.
@@ -15,6 +16,7 @@
 #include "base/consistency.h"
 #include "replication/read/walk.h"
 #include "replication/repair/repair.h"
+#include "replication/repair/view_check.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -55,7 +57,8 @@ struct repli_repair_job {
     struct repli_marks marks;
     uint64_t told_ns;
     struct repli_walk walk;
-    struct repli_timer timer; /* the next range; the next page, when it is throttled */
+    struct repli_view_check *view_check; /* of the current part, after its walk; or NULL */
+    struct repli_timer timer;            /* the next range; the next page, when it is throttled */
 };
 
 /* Which ranges. */
@@ -70,8 +73,18 @@ static bool is_in_dcs(const struct repli_repair_job *job, uint16_t member)
     return !repair->dc_count || i < repair->dc_count;
 }
 
-/* Ours, and with somebody to compare it with. */
-static bool is_mine(const struct repli_repair_job *job, const struct ring_range *range)
+/* Returns whether the repair checks any materialized view of the keyspace, which may be NULL. */
+static bool has_views(const struct repli_repair_job *job, const struct base_keyspace *keyspace)
+{
+    for (size_t i = 0; keyspace && i < keyspace->table_count; i++)
+        if (repli_view_check_includes(job->repair, keyspace->tables[i]))
+            return true;
+    return false;
+}
+
+/* Returns whether this node repairs the range, given that it needs `replicas_min` replicas. */
+static bool is_mine(const struct repli_repair_job *job, const struct ring_range *range,
+                    unsigned replicas_min)
 {
     int self = repli_self(job->repl);
     unsigned count = 0;
@@ -82,7 +95,7 @@ static bool is_mine(const struct repli_repair_job *job, const struct ring_range 
     }
     if (job->repair->primary)
         mine = mine && range->read.members[0] == self;
-    return mine && count > 1;
+    return mine && count >= replicas_min;
 }
 
 static int put_members(struct repli_repair_job *job, const struct ring_range *range,
@@ -141,13 +154,15 @@ static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspac
     size_t before = job->part_count;
     if (!placement)
         return BASE_E_NOMEM;
+    /* A single replica has nothing to be compared with, but it can lose the base rows of views. */
+    const unsigned replicas_min = repair->full && has_views(job, keyspace) ? 1 : 2;
     int64_t after = INT64_MIN;
     int rc = BASE_OK;
     for (size_t i = 0; i < placement->range_count && rc == BASE_OK; i++) {
         const struct ring_range *range = &placement->ranges[i];
         int64_t from = after > repair->after ? after : repair->after,
                 upto = range->upto < repair->upto ? range->upto : repair->upto;
-        if (from < upto && is_mine(job, range))
+        if (from < upto && is_mine(job, range, replicas_min))
             rc = put_part(job, range, from, upto);
         after = range->upto;
     }
@@ -177,6 +192,7 @@ static void job_free(struct repli_repair_job *job)
         at = &(*at)->next;
     *at = job->next;
     repli_walk_close(&job->walk);
+    repli_view_check_close(job->view_check);
     repli_timer_disarm(job->repl, &job->timer);
     repli_marks_close(&job->marks);
     base_arena_fini(&job->arena);
@@ -307,9 +323,9 @@ static bool is_telling_due(const struct repli_repair_job *job)
 
 /* Walking. */
 
-static void part_ended(struct repli_walk *walk, int rc)
+static void end_part(void *ctx, int rc, const char *text)
 {
-    struct repli_repair_job *job = BASE_CONTAINER(walk, struct repli_repair_job, walk);
+    struct repli_repair_job *job = ctx;
     if (rc == BASE_OK) {
         job->parts[job->at].done = true;
         job->repair->ranges_done++;
@@ -317,7 +333,7 @@ static void part_ended(struct repli_walk *walk, int rc)
     } else {
         job->repair->ranges_failed++;
         job->repl->stats.repair_failures++;
-        note_failure(job->repair, rc, walk->read.outcome.err.text);
+        note_failure(job->repair, rc, text);
     }
     job->at++;
     wait_for(job, 0, next_part); /* not from inside the walk */
@@ -384,10 +400,35 @@ static unsigned tries_of(const struct repli_repair_job *job, const struct part *
     return TRIES_MAX;
 }
 
+static void end_walk(struct repli_walk *walk, int rc)
+{
+    struct repli_repair_job *job = BASE_CONTAINER(walk, struct repli_repair_job, walk);
+    const struct part *part = &job->parts[job->at];
+    if (rc != BASE_OK || !has_views(job, base_schema_keyspace(job->repl->schema, walk->keyspace))) {
+        end_part(job, rc, walk->read.outcome.err.text);
+        return;
+    }
+    const struct repli_view_check_request request = {
+        .repair = job->repair,
+        .keyspace = walk->keyspace,
+        .after = part->after,
+        .upto = part->upto,
+        .unrepaired_s = !job->repair->full && has_marks(job, part) ? job->marks.since_s : 0,
+        .tries_max = walk->tries_max,
+        .done = end_part,
+        .ctx = job,
+    };
+    job->view_check = repli_view_check_start(job->repl, &request);
+    if (!job->view_check)
+        end_part(job, BASE_E_NOMEM, "check materialized views: out of memory");
+}
+
 static void next_part(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_repair_job *job = BASE_CONTAINER(timer, struct repli_repair_job, timer);
     repli_walk_close(&job->walk);
+    repli_view_check_close(job->view_check);
+    job->view_check = NULL;
     if (is_telling_due(job)) {
         repli_marks_sync(&job->marks);
         return;
@@ -407,7 +448,7 @@ static void next_part(struct repl *repl, struct repli_timer *timer)
         .tries_max = tries_of(job, part),
         .prepare = prepare,
         .page = page_compared,
-        .ended = part_ended,
+        .ended = end_walk,
     };
     repli_walk_start(&job->walk);
 }

@@ -107,6 +107,8 @@ static const struct {
     {3878, SCENE_DRAWN},
     {4784, SCENE_DRAWN},
     {4938, SCENE_DRAWN},
+    /* A view kept a row whose outdated base row was lost (replication/repair/view_check.c). */
+    {3200, SCENE_DRAWN},
 };
 
 struct run {

@@ -8,6 +8,7 @@
 #include "base/row/mutation.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/view_lib.h"
+#include "tests/sim/cluster_corrupt.h"
 #include "tests/sim/cluster_world.h"
 #include "tests/unit/cql/parse/script.h"
 
@@ -165,16 +166,17 @@ static bool has_ended(struct cluster_world *world, void *ctx)
     return ended;
 }
 
-static void repair(const struct base_table *of)
+/* Repairs one table, or the whole keyspace if `of` is NULL. */
+static void run_repair(const struct base_table *of, bool full)
 {
     for (size_t i = 0; i < NODES; i++) {
         struct repl_repair r = {.keyspace = BASE_SLICE_LIT("lab"),
-                                .tables = &of->id,
-                                .table_count = 1,
+                                .tables = of ? &of->id : NULL,
+                                .table_count = of != NULL,
                                 .after = INT64_MIN,
                                 .upto = INT64_MAX,
                                 .primary = true,
-                                .full = true,
+                                .full = full,
                                 .done = repair_done};
         ended = false;
         cluster_node_sync_clock(&w.nodes[i]);
@@ -362,7 +364,7 @@ START_TEST(with_faults)
         begin(BASE_COUNT(views), true);
         write_many(true);
         settle();
-        repair(vl.table);
+        run_repair(vl.table, true);
         settle();
         compare(NODES);
         end();
@@ -385,7 +387,7 @@ START_TEST(views_are_repaired)
         vl.ts_base = 0;
         settle();
         for (size_t v = 0; v < vl.table->view_count; v++)
-            repair(vl.table->views[v]);
+            run_repair(vl.table->views[v], true);
         compare(1);
         end();
     }
@@ -409,11 +411,86 @@ START_TEST(built_under_way)
         ck_assert_msg(cluster_run_until(&w, are_built, NULL, 600 * CLUSTER_S),
                       "seed %llu: the views are not built", (unsigned long long)seed);
         settle();
-        repair(vl.table);
+        run_repair(vl.table, true);
         settle();
         compare(NODES);
         end();
     }
+}
+END_TEST
+
+/* Corrupts every SSTable of the base table on node 0, and waits until the node has healed. */
+static void lose_base_rows(void)
+{
+    struct cluster_node *node = &w.nodes[0];
+    char paths[8][CC_PATH_LEN];
+    for (size_t i = 0; i < BASE_COUNT(paths); i++) {
+        const uint64_t size = cc_find_sstable(node, vl.table->id, i, paths[i]);
+        if (i > 0 && strcmp(paths[i], paths[0]) == 0)
+            break;
+        for (uint64_t offset = 0; offset < size; offset += 16)
+            ck_assert(sim_fs_flip(node->fs, paths[i], offset, 3));
+    }
+    ck_assert(!cc_verify(node));
+    ck_assert(cluster_run_until(&w, cc_no_fences, NULL, 600 * CLUSTER_S));
+    settle();
+}
+
+/* Node 0 builds the views from rows that the others have overwritten or deleted, and loses those
+ * rows before it learns of that. */
+START_TEST(repair_deletes_superseded_rows)
+{
+    copies = NODES;
+    without_hints = vl.no_ttl = true;
+    for (seed = 1; seed <= scale_rounds(10); seed++) {
+        begin(0, false);
+        write_many(false);
+        settle();
+        cluster_node_stop(&w.nodes[0]);
+        vl.ts_base = 20;
+        write_many(false);
+        vl.ts_base = 0;
+        settle();
+        for (size_t i = 0; i < BASE_COUNT(views); i++)
+            create_view(views[i]);
+        ck_assert(cluster_run_until(&w, are_built, NULL, 600 * CLUSTER_S));
+        lose_base_rows();
+        run_repair(NULL, false);
+        compare(NODES);
+        end();
+    }
+    copies = 0;
+    without_hints = vl.no_ttl = false;
+}
+END_TEST
+
+/* Node 0 loses writes that no other replica has. They are older than all surviving writes, so they
+ * had only added rows and cells. */
+START_TEST(full_repair_deletes_lost_rows)
+{
+    copies = NODES;
+    without_hints = true;
+    for (seed = 1; seed <= scale_rounds(10); seed++) {
+        begin(BASE_COUNT(views), false);
+        vl.no_ttl = seed % 2;
+        vl.partitions = 20;
+        vl.ts_base = vl.ts_max;
+        write_many(false);
+        vl.ts_base = 0;
+        settle();
+        for (int round = 0; round < 10; round++) {
+            for (size_t i = 1; i < NODES; i++)
+                cluster_node_stop(&w.nodes[i]);
+            write_many(false);
+            settle();
+        }
+        lose_base_rows();
+        run_repair(NULL, true);
+        compare(NODES);
+        end();
+    }
+    copies = 0;
+    without_hints = vl.no_ttl = false;
 }
 END_TEST
 
@@ -432,6 +509,8 @@ int main(void)
     tcase_add_checked_fixture(repairs, setup, teardown);
     tcase_set_timeout(repairs, 120);
     tcase_add_test(repairs, views_are_repaired);
+    tcase_add_test(repairs, repair_deletes_superseded_rows);
+    tcase_add_test(repairs, full_repair_deletes_lost_rows);
     suite_add_tcase(suite, repairs);
     return ck_main(suite);
 }

@@ -1,0 +1,370 @@
+/* Checking materialized views against their base tables (view_check.h).
+ *
+ * The views are read page by page. For a batch of live rows the base rows are read from all
+ * replicas at the same time, and the resulting deletions are written before the next batch starts.
+ * Any failure repeats the page.
+ *
+ * Invariant: a base row is read after its view row. A replica stores a base row before it publishes
+ * the view row, so the read finds that version or a newer one unless the version was lost. */
+#include "replication/repair/view_check.h"
+
+#include <inttypes.h>
+
+#include "base/consistency.h"
+#include "base/log.h"
+#include "base/view/view.h"
+#include "replication/read/page.h"
+#include "replication/read/walk.h"
+#include "replication/replication.h"
+#include "replication/write/write.h"
+#include "ring/members.h"
+
+#define BATCH_ROWS 64
+#define PAGE_BYTES ((uint64_t)256 << 10)
+#define DELETIONS_MAX ((size_t)64 << 20)
+
+/* The read of one base row. */
+struct lookup {
+    struct base_view_row found, base;
+    struct base_deletion covering; /* the partition or range deletion over the base row */
+    struct base_range slice;
+    struct base_read cmd;
+    struct repl_read read;
+};
+
+struct repli_view_check {
+    struct repl *repl;
+    struct repli_view_check_request request;
+    struct base_uuid *views;
+    struct repli_walk walk;
+    struct repli_timer timer;
+
+    /* The current page. */
+    struct base_source *page; /* NULL after its last row */
+    struct base_partition partition;
+    uint64_t bytes_read; /* since the last pause */
+    int rc;
+    struct base_err err;
+
+    /* The current batch. */
+    struct base_arena arena;
+    struct lookup lookups[BATCH_ROWS];
+    size_t lookup_count, unanswered;
+    struct base_view_check rows;
+    struct base_buf deletions;
+    struct repl_write write;
+    bool is_writing;
+    bool is_closed; /* a write cannot be cancelled, so its end frees the check */
+};
+
+static void take_step(struct repl *repl, struct repli_timer *timer);
+
+/* Every step starts from the timer, so that ports that answer at once cause no recursion. */
+static void schedule(struct repli_view_check *c, uint64_t after_ns,
+                     void (*step)(struct repl *repl, struct repli_timer *timer))
+{
+    c->timer.fired = step;
+    repli_timer_arm_after(c->repl, &c->timer, after_ns);
+}
+
+static int get_consistency(const struct repli_view_check *c)
+{
+    return c->request.repair->dc_count ? BASE_CL_LOCAL_QUORUM : BASE_CL_ALL;
+}
+
+static void close_lookups(struct repli_view_check *c)
+{
+    while (c->lookup_count)
+        repl_read_close(c->repl, &c->lookups[--c->lookup_count].read);
+    base_arena_fini(&c->arena);
+    base_arena_init(&c->arena);
+}
+
+static void close_page(struct repli_view_check *c)
+{
+    if (c->page)
+        c->page->ops->close(c->page);
+    c->page = NULL;
+}
+
+void repli_view_check_close(struct repli_view_check *c)
+{
+    if (!c)
+        return;
+    if (!c->is_closed) {
+        repli_timer_disarm(c->repl, &c->timer);
+        close_lookups(c);
+        close_page(c);
+        repli_walk_close(&c->walk);
+    }
+    c->is_closed = true;
+    if (c->is_writing)
+        return;
+    base_arena_fini(&c->arena);
+    base_buf_fini(&c->deletions);
+    free(c->views);
+    free(c);
+}
+
+/* Reading base rows. */
+
+/* Compares the view row with the base row in the lookup's page. Sets *needs_more instead if the
+ * page ends before that row. */
+static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *needs_more)
+{
+    struct base_source *source;
+    struct base_partition partition;
+    struct base_item item = {.kind = BASE_ITEM_END};
+    int rc = repl_page_source(lookup->read.page, false, NULL, &source, &c->err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = source->ops->partition(source, &partition, &c->err);
+    if (rc == BASE_OK && partition.pkey.len) {
+        lookup->covering = base_deletion_max(lookup->covering, partition.deletion);
+        while ((rc = source->ops->next(source, &item, &c->err)) == BASE_OK &&
+               item.kind == BASE_ITEM_MARKER)
+            lookup->covering = base_deletion_max(lookup->covering, item.after);
+    }
+    if (rc == BASE_OK && item.kind == BASE_ITEM_ROW)
+        lookup->base.row = item.row;
+    *needs_more = rc == BASE_OK && !lookup->base.row.len && lookup->read.more;
+    /* A pending replica may have a write that has not reached the replicas that are read. */
+    c->rows.deletes_lost = c->request.repair->full && get_consistency(c) == BASE_CL_ALL &&
+                           ring_is_still(c->repl->ring);
+    if (rc == BASE_OK && !*needs_more)
+        rc =
+            base_view_check_row(&c->rows, &lookup->found, &lookup->base, lookup->covering, &c->err);
+    source->ops->close(source);
+    return rc;
+}
+
+static void end_lookup(struct repl_read *read)
+{
+    struct repli_view_check *c = read->ctx;
+    bool needs_more = false;
+    c->bytes_read += read->page.len;
+    if (c->rc == BASE_OK && read->outcome.rc != BASE_OK)
+        c->rc = base_err_set(&c->err, read->outcome.rc, "%s", read->outcome.err.text);
+    if (c->rc == BASE_OK)
+        c->rc = compare_row(c, BASE_CONTAINER(read, struct lookup, read), &needs_more);
+    if (needs_more)
+        repl_read_next(c->repl, read);
+    else if (--c->unanswered == 0)
+        schedule(c, 0, take_step);
+}
+
+/* Starts the lookup for a row of the view, unless the row is not live. */
+static int start_lookup(struct repli_view_check *c, const struct base_item *item)
+{
+    const struct base_view_writer *w = &c->rows.writer;
+    const struct base_purge purge = {
+        .now_s = w->now_s, .purgeable_ts = INT64_MAX, .live_only = true};
+    struct lookup *lookup = &c->lookups[c->lookup_count];
+    struct base_buf live;
+    *lookup = (struct lookup){.covering = BASE_DELETION_NONE, .cmd = BASE_READ_INIT};
+    base_buf_init_in_arena(&live, &c->arena, SIZE_MAX);
+    int rc = base_row_purge(item->row, &purge, &live, NULL, NULL);
+    if (rc == BASE_OK && !live.len)
+        return BASE_OK;
+    if (rc == BASE_OK)
+        rc = base_arena_copy(&c->arena, c->partition.pkey, &lookup->found.pkey);
+    if (rc == BASE_OK)
+        rc = base_arena_copy(&c->arena, item->ckey, &lookup->found.ckey);
+    if (rc != BASE_OK)
+        return base_err_set(&c->err, rc, "read a row of the view: %s", base_err_words(rc));
+    lookup->found.row = base_buf_view(&live);
+    rc = base_view_find_base_key(w->table, w->only, &lookup->found, &c->arena, &lookup->base,
+                                 &c->err);
+    if (rc != BASE_OK)
+        return rc;
+    lookup->slice = (struct base_range){lookup->base.ckey, lookup->base.ckey};
+    lookup->cmd.table_id = w->table->id;
+    lookup->cmd.pkey = lookup->base.pkey;
+    lookup->cmd.slices = (struct base_slices){&lookup->slice, 1};
+    lookup->cmd.now_s = w->now_s;
+    lookup->read = (struct repl_read){.cmd = &lookup->cmd,
+                                      .table = w->table,
+                                      .consistency = get_consistency(c),
+                                      .repair_bytes = PAGE_BYTES,
+                                      .done = end_lookup,
+                                      .ctx = c};
+    c->lookup_count++;
+    c->unanswered++;
+    repl_read_start(c->repl, &lookup->read);
+    return BASE_OK;
+}
+
+static void start_batch(struct repli_view_check *c)
+{
+    c->unanswered = 1; /* until all lookups have started */
+    while (c->rc == BASE_OK && c->page && c->lookup_count < BATCH_ROWS) {
+        struct base_item item = {.kind = BASE_ITEM_END};
+        int rc = c->partition.pkey.len ? c->page->ops->next(c->page, &item, &c->err) : BASE_OK;
+        if (rc == BASE_OK && item.kind == BASE_ITEM_ROW)
+            rc = start_lookup(c, &item);
+        else if (rc == BASE_OK && item.kind == BASE_ITEM_END)
+            rc = c->page->ops->partition(c->page, &c->partition, &c->err);
+        if (rc != BASE_OK)
+            c->rc = rc;
+        else if (!c->partition.pkey.len)
+            close_page(c);
+    }
+    if (--c->unanswered == 0)
+        schedule(c, 0, take_step);
+}
+
+/* Writing deletions. */
+
+static void end_write(struct repl_write *write)
+{
+    struct repli_view_check *c = BASE_CONTAINER(write, struct repli_view_check, write);
+    c->is_writing = false;
+    if (c->is_closed) {
+        repli_view_check_close(c);
+        return;
+    }
+    if (write->outcome.rc == BASE_OK)
+        c->request.repair->repaired += c->rows.writer.count;
+    else
+        c->rc = base_err_set(&c->err, write->outcome.rc, "%s", write->outcome.err.text);
+    c->rows.writer.count = 0;
+    base_buf_reset(&c->deletions);
+    schedule(c, 0, take_step);
+}
+
+static void write_deletions(struct repli_view_check *c)
+{
+    /* With the epoch of the view's read, a TRUNCATE since then discards the deletions. */
+    if (repli_stamp(c->repl, &c->deletions, c->walk.schema->epoch) != BASE_OK) {
+        c->rc = base_err_no_memory(&c->err, "delete outdated rows");
+        schedule(c, 0, take_step);
+        return;
+    }
+    c->write = (struct repl_write){.what = {.mutations = base_buf_view(&c->deletions),
+                                            .mutation_count = c->rows.writer.count,
+                                            .consistency = get_consistency(c)},
+                                   .done = end_write};
+    c->is_writing = true;
+    repli_write_settle(c->repl, &c->write);
+}
+
+/* Walking the views. */
+
+static void end_page(struct repli_view_check *c)
+{
+    const struct base_table *view = c->walk.table;
+    if (c->rows.ahead_count && c->rows.deletes_lost && !c->walk.read.more)
+        base_logf(c->repl->ports.log, BASE_LOG_WARN,
+                  "repair: %" PRIu64 " rows of materialized view %.*s.%.*s have newer data than "
+                  "the base table, which has lost it; write these rows again, or drop and recreate "
+                  "the view",
+                  c->rows.ahead_count, BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
+    if (!c->walk.read.more)
+        c->rows.ahead_count = 0;
+    repli_walk_next(&c->walk);
+}
+
+static void take_step(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_view_check *c = BASE_CONTAINER(timer, struct repli_view_check, timer);
+    const uint64_t rate = c->request.repair->bytes_s, bytes = c->bytes_read;
+    (void)repl;
+    close_lookups(c);
+    c->bytes_read = 0;
+    if (rate && bytes) {
+        schedule(c, bytes * UINT64_C(1000000000) / rate, take_step);
+    } else if (c->rc != BASE_OK) {
+        const struct base_table *view = c->walk.table;
+        close_page(c);
+        base_err_set(&c->walk.read.outcome.err, c->rc,
+                     "check materialized view %.*s.%.*s against its base table: %s",
+                     BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name), c->err.text);
+        repli_walk_retry(&c->walk, c->rc, c->walk.read.outcome.err.text);
+    } else if (c->rows.writer.count) {
+        write_deletions(c);
+    } else if (c->page) {
+        start_batch(c);
+    } else {
+        end_page(c);
+    }
+}
+
+static void start_page(struct repli_walk *walk)
+{
+    struct repli_view_check *c = BASE_CONTAINER(walk, struct repli_view_check, walk);
+    base_buf_reset(&c->deletions);
+    c->rows.writer = (struct base_view_writer){
+        .table = base_schema_table_by_id(walk->schema, walk->table->view->table_id),
+        .only = walk->table,
+        .now_s = walk->cmd.now_s,
+        .out = &c->deletions};
+    c->partition = (struct base_partition){0};
+    c->bytes_read = walk->read.page.len;
+    c->rc = repl_page_source(walk->read.page, false, NULL, &c->page, &c->err);
+    schedule(c, 0, take_step);
+}
+
+/* The repair has just made the view's replicas equal, so one of them is enough. */
+static void prepare_read(struct repli_walk *walk)
+{
+    const struct repli_view_check *c = BASE_CONTAINER(walk, struct repli_view_check, walk);
+    walk->cmd.unrepaired_s = c->request.unrepaired_s;
+    walk->cmd.size_bytes_max = PAGE_BYTES;
+    walk->read.repair_bytes = PAGE_BYTES;
+    walk->read.consistency = BASE_CL_ONE;
+}
+
+static void end_walk(struct repli_walk *walk, int rc)
+{
+    const struct repli_view_check *c = BASE_CONTAINER(walk, struct repli_view_check, walk);
+    c->request.done(c->request.ctx, rc, walk->read.outcome.err.text);
+}
+
+static void start_walk(struct repl *repl, struct repli_timer *timer)
+{
+    (void)repl;
+    repli_walk_start(&BASE_CONTAINER(timer, struct repli_view_check, timer)->walk);
+}
+
+bool repli_view_check_includes(const struct repl_repair *repair, const struct base_table *table)
+{
+    for (size_t i = 0; table->view && i < repair->table_count; i++)
+        if (base_uuid_equal(repair->tables[i], table->id) ||
+            base_uuid_equal(repair->tables[i], table->view->table_id))
+            return true;
+    return table->view && !repair->table_count;
+}
+
+struct repli_view_check *repli_view_check_start(struct repl *repl,
+                                                const struct repli_view_check_request *request)
+{
+    const struct base_schema *schema = repl->schema;
+    struct repli_view_check *c = calloc(1, sizeof *c);
+    struct base_uuid *views = calloc(schema->table_count + 1, sizeof *views);
+    size_t view_count = 0;
+    if (!c || !views) {
+        free(c);
+        free(views);
+        return NULL;
+    }
+    for (size_t i = 0; i < schema->table_count; i++)
+        if (repli_view_check_includes(request->repair, schema->tables_by_id[i]))
+            views[view_count++] = schema->tables_by_id[i]->id;
+    c->repl = repl;
+    c->request = *request;
+    c->views = views;
+    c->walk = (struct repli_walk){.repl = repl,
+                                  .keyspace = request->keyspace,
+                                  .after = request->after,
+                                  .upto = request->upto,
+                                  .tables = views,
+                                  .table_count = view_count,
+                                  .tries_max = request->tries_max,
+                                  .prepare = prepare_read,
+                                  .page = start_page,
+                                  .ended = end_walk};
+    base_arena_init(&c->arena);
+    base_buf_init(&c->deletions, DELETIONS_MAX);
+    schedule(c, 0, start_walk);
+    return c;
+}
