@@ -473,7 +473,7 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
     base_buf_fini(&edit);
     if (rc != BASE_OK)
         return rc;
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     struct lsmi_view *next = view_after(table->view, c);
     if (next) {
         for (size_t i = 0; i < c->input_count; i++)
@@ -485,7 +485,7 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
         c->group += c->major && !c->salvage;
         pthread_mutex_unlock(&table->lock);
     }
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     return next ? BASE_OK : base_err_no_memory(err, "compaction");
 }
 

@@ -42,7 +42,7 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
         lsmi_desc_release(desc);
         return rc;
     }
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     rc = lsmi_apply_unapplied(store, err);
     pthread_mutex_lock(&table->lock);
     struct lsmi_view *view = table->view;
@@ -75,7 +75,7 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
         }
     }
     pthread_mutex_unlock(&table->lock);
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     lsmi_memtable_release(fresh); /* the view has its own reference, if it was needed */
     lsmi_view_release(old);
     lsmi_desc_release(desc);
@@ -420,9 +420,9 @@ static int commit(struct lsm_table *table, struct base_err *err)
         if (f->sstable)
             lsmi_sst_mark_removed(f->sstable);
     } else {
-        pthread_rwlock_wrlock(&store->switch_lock);
+        lsmi_lock_exclusive(store);
         low = lsmi_log_low(store, f->memtable, NULL);
-        pthread_rwlock_unlock(&store->switch_lock);
+        lsmi_unlock_exclusive(store);
         /* The sstables of a view change only under manifest_lock; memtables may be added in front
          * until the swap, which makes the view again if so. */
         rc = edit_make(table, low, &edit);
@@ -433,11 +433,11 @@ static int commit(struct lsm_table *table, struct base_err *err)
             rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
         if (rc == BASE_OK) {
             /* Durable. If there is no memory for the view now, we come again (`committed`). */
-            pthread_rwlock_wrlock(&store->switch_lock);
+            lsmi_lock_exclusive(store);
             next = view_after(table->view, f);
             if (next)
                 flush_swap(table, next);
-            pthread_rwlock_unlock(&store->switch_lock);
+            lsmi_unlock_exclusive(store);
             if (next && f->sstable)
                 lsmi_index_prune(table, f->sstable);
             if (!next)

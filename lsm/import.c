@@ -213,14 +213,14 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_view **old, str
     base_buf_fini(&edit);
     if (rc != BASE_OK)
         return rc;
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     struct lsmi_view *next = view_after(table->view, import);
     if (next) {
         pthread_mutex_lock(&table->lock);
         *old = lsmi_view_swap(table, next);
         pthread_mutex_unlock(&table->lock);
     }
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     return next ? BASE_OK : base_err_no_memory(err, "an import");
 }
 

@@ -9,7 +9,7 @@
  *
  * Durability. lsm_write returns when the group is in the commit log (a write() made: it survives
  * the process) and in the memtables (readers see it). `LSM_SYNC_PERIODIC`: synced within
- * sync_period_ns by a background job. `LSM_SYNC_BATCH`: before lsm_write returns; concurrent
+ * sync_period_ns by a background job. `LSM_SYNC_BATCH`: before readers see it; concurrent
  * writers share one sync. After a failed write or sync of the log the store stops writing: every
  * later write is refused with BASE_E_STOPPED and the first cause; reads go on. ENOSPC before
  * anything of a record was written refuses that write with NOSPACE, and writing resumes when there
@@ -128,8 +128,8 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
  * commit-log record: after a crash all of them are there or none. All mutations of one partition of
  * a table become visible together, wherever they are in the group. The bytes must have passed
  * base_mutation_check if they come from outside. mutation_count: how many. On failure nothing is
- * applied, but when only the sync failed (IO): then readers see the group, whether it survives is
- * unknown, and the store has stopped writing. Waits when memtables are full (back-pressure) up to
+ * applied. If the sync failed (IO), the store has stopped writing and the group may be there after a
+ * restart; until then readers see it in periodic mode only. Waits when memtables are full (back-pressure) up to
  * timeout_ns, then OVERLOADED. NOSPACE, STOPPED, NOTFOUND (a table that is not open), LIMIT, NOMEM.
  * */
 BASE_MUST int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,

@@ -194,6 +194,7 @@ static void store_free(struct lsm_store *store)
     pthread_mutex_destroy(&store->unapplied_lock);
     base_buf_fini(&store->unapplied);
     pthread_mutex_destroy(&store->manifest_lock);
+    pthread_rwlock_destroy(&store->write_gate);
     pthread_rwlock_destroy(&store->switch_lock);
     free(store->tables);
     free(store->dir);
@@ -216,6 +217,7 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     pthread_rwlockattr_t attr;
     pthread_rwlockattr_init(&attr);
     pthread_rwlockattr_setkind_np(&attr, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+    pthread_rwlock_init(&store->write_gate, &attr);
     pthread_rwlock_init(&store->switch_lock, &attr);
     pthread_rwlockattr_destroy(&attr);
     lsmi_sync_job_init(store);
@@ -403,9 +405,9 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
         return lsmi_manifest_check_unchanged(&store->manifest, err);
     }
     pthread_mutex_lock(&store->manifest_lock);
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     store->replayed = true;
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     rc = drop_undeclared(store, err);
     if (rc == BASE_E_NOSPACE) /* nothing reads these files, and the next open tries again */
         rc = BASE_OK;
@@ -505,9 +507,9 @@ int lsm_catch_up(struct lsm_store *store, struct base_err *err)
 /* What a restart would have to read of the log, about. */
 static uint64_t replay_size(struct lsm_store *store)
 {
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     uint64_t position = lsmi_store_position(store), low = lsmi_log_low(store, NULL, NULL);
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     uint64_t segments = (position >> 32) - (low >> 32);
     return segments * store->options.commitlog_segment_size + (uint32_t)position -
            (uint64_t)(uint32_t)low;

@@ -5,9 +5,12 @@
  *   store->manifest_lock  one edit at a time; held across the edit's I/O, by background work and
  *                         the rare administrative call only: no reader and no writer ever waits for
  *                         it
- *   store->switch_lock    shared by a writer from log append to memtable apply; exclusive for the
- *                         instant of a memtable switch, so that a position divides records as
- *                         memtables do. Also guards the map of tables
+ *   store->write_gate     shared by a writer from log append to memtable apply, which in batch mode
+ *                         includes the sync; exclusive together with switch_lock, so that a
+ *                         position divides records as memtables do. A writer therefore has all the
+ *                         rights of switch_lock shared. Readers never take the gate
+ *   store->switch_lock    exclusive for the instant of a memtable switch (lsmi_lock_exclusive).
+ *                         Also guards the map of tables
  *   table->lock           the view, the description, the jobs' flags; never across I/O
  *   (inside)              the log's lock, a memtable shard's lock */
 #ifndef LSM_STORE_PRIVATE_H
@@ -194,7 +197,7 @@ struct lsm_store {
     struct lsmi_manifest manifest;
     uint64_t next_id;    /* under manifest_lock */
     uint64_t repairs_id; /* likewise: of this opening's marks; 0: there are none */
-    pthread_rwlock_t switch_lock;
+    pthread_rwlock_t write_gate, switch_lock;
     struct lsm_table **tables; /* open addressing by id; table_cap a power of two */
     size_t table_count, table_cap;
     atomic_bool replayed;
@@ -324,6 +327,19 @@ struct lsmi_view *lsmi_view_swap(struct lsm_table *table, struct lsmi_view *view
 void lsmi_table_release(struct lsm_table *table);
 struct lsmi_desc *lsmi_desc_acquire(struct lsm_table *table);
 void lsmi_desc_release(struct lsmi_desc *desc);
+/* Waits for the writes in progress, and takes switch_lock exclusively. */
+static inline void lsmi_lock_exclusive(struct lsm_store *store)
+{
+    pthread_rwlock_wrlock(&store->write_gate);
+    pthread_rwlock_wrlock(&store->switch_lock);
+}
+
+static inline void lsmi_unlock_exclusive(struct lsm_store *store)
+{
+    pthread_rwlock_unlock(&store->switch_lock);
+    pthread_rwlock_unlock(&store->write_gate);
+}
+
 /* Under switch_lock. */
 struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id);
 /* With a reference; NULL: there is none (any more). */

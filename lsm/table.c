@@ -370,13 +370,13 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         lsmi_table_release(table);
         return base_err_wrap(err, rc, "open table %s", desc->name);
     }
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     bool ok = map_grow(store);
     if (ok) {
         map_put(store, table);
         store->table_count++;
     }
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     if (ok) {
         pthread_mutex_lock(&store->manifest_lock);
         lsmi_marks_publish(table);
@@ -419,7 +419,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     if (!next)
         return base_err_set(err, BASE_E_NOMEM, "alter table %s: out of memory", desc->name);
     pthread_mutex_lock(&store->manifest_lock);
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     struct lsmi_view *view =
         lsmi_view_new(table->view->memtables, table->view->memtable_count, table->view->sstables,
                       table->view->sstable_count, floor_of(desc));
@@ -430,7 +430,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
         view = lsmi_view_swap(table, view);
         pthread_mutex_unlock(&table->lock);
     }
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     int rc = old ? alter_indexes(table, old->desc.indexer, desc->indexer, err) : BASE_OK;
     pthread_mutex_unlock(&store->manifest_lock);
     if (!old) {
@@ -464,9 +464,9 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     struct base_buf edit;
     base_buf_init(&edit, 1 << 16);
     pthread_mutex_lock(&store->manifest_lock);
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     uint64_t low = lsmi_log_low(store, NULL, table);
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     int rc = lsmi_edit_drop(&edit, table->id);
     if (rc == BASE_OK && store->replayed)
         rc = lsmi_edit_log_low(&edit, low);
@@ -474,7 +474,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
         rc = lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err);
     base_buf_fini(&edit);
     if (rc == BASE_OK) {
-        pthread_rwlock_wrlock(&store->switch_lock);
+        lsmi_lock_exclusive(store);
         pthread_mutex_lock(&table->lock);
         table->dropped = true;
         lsmi_fences_replace(table, NULL);
@@ -483,7 +483,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
         for (size_t i = 0; i < table->view->sstable_count; i++)
             lsmi_sst_mark_removed(table->view->sstables[i]);
         pthread_mutex_unlock(&table->lock);
-        pthread_rwlock_unlock(&store->switch_lock);
+        lsmi_unlock_exclusive(store);
     }
     pthread_mutex_unlock(&store->manifest_lock);
     if (rc != BASE_OK)
@@ -520,7 +520,7 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
 {
     struct lsm_store *store = table->store;
     truncating_set(table, true);
-    pthread_rwlock_wrlock(&store->switch_lock);
+    lsmi_lock_exclusive(store);
     struct lsmi_view *view = table->view;
     uint64_t upto = lsmi_store_position(store), from = atomic_load(&table->memtable->log_from);
     if (view->memtable_count > 1)
@@ -529,7 +529,7 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
         upto = from;
     int rc = truncate_edit(table, view, upto, edit);
     struct lsmi_view *next = lsmi_view_new(view->memtables, 1, NULL, 0, view->floor);
-    pthread_rwlock_unlock(&store->switch_lock);
+    lsmi_unlock_exclusive(store);
     if (rc != BASE_OK || !next)
         rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
     /* A power cut gives positions behind the log's durable end to other records: `upto` must not be
@@ -539,7 +539,7 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
     if (rc == BASE_OK)
         rc = lsmi_manifest_commit(&store->manifest, base_buf_view(edit), err);
     if (rc == BASE_OK) {
-        pthread_rwlock_wrlock(&store->switch_lock);
+        lsmi_lock_exclusive(store);
         BASE_ASSERT(view == table->view);
         forget_memtables(store, view, 1);
         for (size_t i = 0; i < view->sstable_count; i++)
@@ -549,7 +549,7 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
         next = lsmi_view_swap(table, next);
         lsmi_fences_replace(table, NULL);
         pthread_mutex_unlock(&table->lock);
-        pthread_rwlock_unlock(&store->switch_lock);
+        lsmi_unlock_exclusive(store);
     }
     truncating_set(table, false);
     lsmi_view_release(next);
@@ -577,10 +577,10 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
 
 void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)
 {
-    pthread_rwlock_wrlock(&table->store->switch_lock); /* waits for the writes in progress */
+    lsmi_lock_exclusive(table->store); /* waits for the writes in progress */
     if (epoch > atomic_load(&table->truncated_epoch))
         atomic_store(&table->truncated_epoch, epoch);
-    pthread_rwlock_unlock(&table->store->switch_lock);
+    lsmi_unlock_exclusive(table->store);
 }
 
 int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_err *err)

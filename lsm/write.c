@@ -1,9 +1,9 @@
 /* Writing: back-pressure, commit log, memtables, durability (lsm/lsm.h).
  *
- * A group's order of events: it is checked whole; appended to the log; applied; then, if it was
- * asked for, synced. It is visible before it is durable, as in every store whose sync is shared;
- * who must not act on another's unsynced write asks LSM_DURABLE_SYNCED for its own. The switch lock
- * is held from append to apply and not while syncing. */
+ * A group is checked whole, appended to the log and applied, all under the write gate. In batch
+ * mode it is synced before it is applied, so a reader never sees a write that a power loss could
+ * undo. In periodic mode it is visible at once, and LSM_DURABLE_SYNCED syncs it after the gate is
+ * released. */
 #include "base/log.h"
 #include "base/row/mutation.h"
 #include "lsm/commitlog/commitlog.h"
@@ -223,7 +223,7 @@ static void link_entry(struct group_index *index, struct group_entry *entry, str
 }
 
 /* Checks that every mutation decodes, that its table is open and was not truncated after `epoch`,
- * and that there are `count` of them. Fills the index and *first. The caller holds switch_lock. */
+ * and that there are `count` of them. Fills the index and *first. The caller holds write_gate. */
 static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slice group,
                        size_t count, struct group_index *index, struct base_mutation *first,
                        struct base_err *err)
@@ -362,8 +362,15 @@ static bool defer_group(struct lsm_store *store, struct base_slice group, uint64
 static int recover_group(struct lsm_store *store, struct base_slice group, uint64_t position,
                          size_t applied, int rc, struct base_err *err)
 {
-    if (applied == 0 && (position == 0 || lsmi_log_cancel(store->log, position, NULL) == BASE_OK))
+    if (applied == 0 && position == 0)
         return rc;
+    if (applied == 0 && lsmi_log_cancel(store->log, position, NULL) == BASE_OK) {
+        /* In batch mode the record is durable already, so its cancellation must be too. */
+        const int synced = store->options.sync == LSM_SYNC_BATCH
+                               ? lsmi_log_sync(store->log, UINT64_MAX, err)
+                               : BASE_OK;
+        return synced == BASE_OK ? rc : synced;
+    }
     if (rc == BASE_E_NOMEM && lsmi_log_usable(store->log, NULL) == BASE_OK &&
         defer_group(store, group, position))
         return BASE_OK;
@@ -376,7 +383,7 @@ static int recover_group(struct lsm_store *store, struct base_slice group, uint6
 }
 
 /* Appends the mutations of a checked group that no TRUNCATE has removed. The caller holds
- * switch_lock. */
+ * write_gate. */
 static int copy_untruncated(struct base_slice group, const struct group_index *index,
                             struct base_buf *out)
 {
@@ -422,7 +429,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     struct group_index index;
     if (!init_index(&index, mutation_count < group.len ? mutation_count : group.len))
         return base_err_no_memory(err, "write");
-    pthread_rwlock_rdlock(&store->switch_lock);
+    pthread_rwlock_rdlock(&store->write_gate);
     struct base_mutation first;
     uint64_t position = 0;
     size_t applied = 0;
@@ -433,7 +440,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         struct base_buf rest;
         base_buf_init(&rest, SIZE_MAX);
         rc = copy_untruncated(group, &index, &rest);
-        pthread_rwlock_unlock(&store->switch_lock);
+        pthread_rwlock_unlock(&store->write_gate);
         free_index(&index);
         if (rc != BASE_OK)
             rc = base_err_no_memory(err, "write");
@@ -449,6 +456,13 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         rc = lsmi_log_append(store->log, group, (uint32_t)mutation_count, &position, err);
     else if (rc == BASE_OK)
         rc = lsmi_log_usable(store->log, err);
+    const bool syncs_first = store->options.sync == LSM_SYNC_BATCH;
+    if (rc == BASE_OK && position && syncs_first) {
+        /* The log must keep the record also if the sync fails and nothing is applied. */
+        for (size_t i = 0; i < mutation_count; i++)
+            note_position(index.entries[i].table, position);
+        rc = lsmi_log_sync(store->log, position + 1, err);
+    }
     if (rc == BASE_OK) {
         rc = mutation_count == 1
                  ? lsmi_apply(index.entries[0].table, &first, position, err)
@@ -456,7 +470,7 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         if (BASE_UNLIKELY(rc != BASE_OK))
             rc = recover_group(store, group, position, applied, rc, err);
     }
-    pthread_rwlock_unlock(&store->switch_lock);
+    pthread_rwlock_unlock(&store->write_gate);
     free_index(&index);
     if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))
         lsmi_space_refused(store, err);
@@ -464,9 +478,9 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         return rc;
     if (BASE_UNLIKELY(atomic_load_explicit(&store->full_said, memory_order_relaxed)))
         lsmi_space_found(store, true);
-    if (position && (durability == LSM_DURABLE_SYNCED || store->options.sync == LSM_SYNC_BATCH))
+    if (position && !syncs_first && durability == LSM_DURABLE_SYNCED)
         rc = lsmi_log_sync(store->log, position + 1, err);
-    else if (position)
+    else if (position && !syncs_first)
         sync_later(store);
     if (BASE_UNLIKELY(lsmi_log_wants_spare(store->log)))
         spare_later(store);
@@ -484,9 +498,9 @@ bool lsm_write_may_wait(struct lsm_store *store, size_t size_bytes)
     if (!store->replayed || store->options.sync == LSM_SYNC_BATCH ||
         used >= store->options.memtable_size_max)
         return true;
-    if (pthread_rwlock_tryrdlock(&store->switch_lock) != 0)
+    if (pthread_rwlock_tryrdlock(&store->write_gate) != 0)
         return true;
-    pthread_rwlock_unlock(&store->switch_lock);
+    pthread_rwlock_unlock(&store->write_gate);
     return !lsmi_log_has_room(store->log, size_bytes);
 }
 

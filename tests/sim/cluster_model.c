@@ -347,8 +347,7 @@ static void find_least(struct judge *j)
     }
     for (const struct cm_seen *s = j->read->look ? NULL : p->seen[j->atom]; s; s = s->next) {
         /* what nobody was promised may be gone when the range has moved */
-        if ((j->model->syncs_fail || j->table->replication.altered) &&
-            s->write->op->outcome != CM_ACKED)
+        if (j->table->replication.altered && s->write->op->outcome != CM_ACKED)
             continue;
         struct effect e = effect_of(s->write, j->atom);
         if (s->tick >= j->model->group_tick && s->tick < j->read->begin &&

@@ -118,9 +118,6 @@ struct cm_table {
 struct cm_model {
     struct cm_table *tables;
     struct cm_op *ops;
-    /* then a read may have seen what was never synced, and a power loss take it back (lsm/lsm.h
-     * says so) */
-    bool syncs_fail;
     /* the latest that any wall clock has shown: what has expired there may be a tombstone
      * everywhere */
     int64_t latest_s;

@@ -76,6 +76,7 @@ static const uint64_t regressions[] = {
               (replication/paxos/done.c) */
     22104, /* who had started anew was taken for dead for a moment when others told of the start
               that had answered already (replication/gossip/gossip.c) */
+    4322,  /* a write whose sync had failed was read, and lost in a power cut (lsm/write.c) */
 };
 
 /* Likewise, with the scene that it was. */
@@ -813,7 +814,6 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     load.calm = is_calm(&r);
     load.may_be_fenced = r.corrupt_every_ns || r.faults.allowed[CF_disk_error];
     load.duty_ns = duty_ns(&r);
-    load.model.syncs_fail = r.faults.allowed[CF_disk_error];
     if (r.formed) {
         cluster_world_form(w);
         cl_schema_before_start(&load);

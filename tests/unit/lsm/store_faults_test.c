@@ -121,6 +121,7 @@ START_TEST(test_failed_sync_stops)
     ck_assert_int_eq(store_write(&w, STORE_T1, 3, 1, "refused", LSM_DURABLE_MEMORY),
                      BASE_E_STOPPED);
     ck_assert_str_eq(store_get(&w, 1), "safe");
+    ck_assert_str_eq(store_get(&w, 2), ""); /* a power loss could take it back */
     struct lsm_stats stats;
     lsm_get_stats(w.s.store, &stats);
     ck_assert(stats.stopped);
