@@ -30,6 +30,13 @@ struct transaction;
 #define REPLI_PAXOS_SETTLE_NS (UINT64_C(400) * 1000000u)
 #define REPLI_PAXOS_SETTLE_MAX_NS (UINT64_C(10) * 1000000000u)
 
+/* The ends of the errors for an unknown outcome. A read has no ballot, so it cannot rule out a value
+ * that only a minority has accepted; only a later round that is chosen does (decision 27). */
+#define REPLI_OUTCOME_FINAL "it may have taken effect: read at SERIAL to know"
+#define REPLI_OUTCOME_OPEN                                                                         \
+    "it may take effect or not, even after a read, until a later conditional write or "            \
+    "transaction has changed the partition"
+
 /* What is proposed (value.c): a mutation, and of a transaction's partition what it goes with. */
 struct repli_value {
     struct base_slice mutation; /* may change nothing: then it only names the partition */

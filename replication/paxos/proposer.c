@@ -19,7 +19,8 @@
  *     later wins (base/row/overwrite/overwrite.h). Ballots never become timestamps.
  *  4. After an ACCEPT of our own mutation nothing is judged anew unless nobody can have accepted
  *     it. If nothing has been chosen since, the same mutation is proposed again. Otherwise whether
- *     it will be written is unknown, and the client is told so. */
+ *     it was written is unknown, and the client is told so, but only when a later ballot has been
+ *     chosen: a minority that holds our mutation can then no longer bring it into effect. */
 #include <stdlib.h>
 
 #include "base/checksum.h"
@@ -55,6 +56,8 @@ struct repli_proposal {
     bool holds;             /* the conditions do, by what those have who could not promise yet */
     bool own;               /* the mutation that is proposed is ours */
     bool unsure;            /* ours may be accepted by somebody */
+    bool seals;             /* an empty value is proposed, to make the outcome of ours final */
+    bool is_final;          /* ours has taken effect, or never will */
     struct base_slice ours; /* what we have proposed of our own */
     uint64_t our_ballot;    /* the last one under which we proposed it */
     struct level_write *level_write;
@@ -140,8 +143,9 @@ static void fail(struct repl *repl, struct repli_proposal *p, int rc, const char
         rc = rc == BASE_E_TIMEOUT ? rc : BASE_E_UNKNOWN;
     if (p->write)
         (void)base_err_set(&p->write->outcome.err, rc, "conditional write: %s; %s", text,
-                           p->unsure ? "it may take effect or not: read at SERIAL to know"
-                                     : "nothing was written");
+                           !p->unsure    ? "nothing was written"
+                           : p->is_final ? REPLI_OUTCOME_FINAL
+                                         : REPLI_OUTCOME_OPEN);
     end(repl, p, rc);
 }
 
@@ -195,7 +199,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
 {
     struct repl_outcome nobodys = {0};
     p->phase = PHASE_PREPARE;
-    p->holds = false;
+    p->holds = p->seals = false;
     if (p->poll.outdated && repl_epoch(repl) <= p->poll.epoch) {
         p->phase = PHASE_WAITS;
         repli_timer_arm_after(repl, &p->again, RETRY_NS);
@@ -229,6 +233,11 @@ static void retry(struct repl *repl, struct repli_proposal *p, uint64_t after_ns
 static void write_chosen(struct repl *repl, struct repli_proposal *p)
 {
     const struct repli_poll *r = &p->poll;
+    struct repli_value value;
+    if (repli_value_get(r->value_bytes, &value) && !value.changes) {
+        repli_poll_tell(repl, r, r->ballot, true);
+        return;
+    }
     struct base_uuid *hosts = base_arena_alloc(&p->arena, r->vote_count * sizeof *hosts);
     size_t count = 0;
     for (size_t i = 0; hosts && i < r->vote_count; i++)
@@ -308,6 +317,44 @@ static bool is_nothing_chosen_since(struct repli_proposal *p)
            p->poll.found < p->ours_since && done < p->ours_since;
 }
 
+/* Sets *out to a mutation that names the partition and changes nothing. */
+static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_id,
+                               struct base_slice pkey, struct base_slice *out)
+{
+    struct base_buf mutation;
+    base_buf_init_in_arena(&mutation, &p->arena, SIZE_MAX / 2);
+    const int rc = base_mutation_put(&mutation, table_id, pkey, BASE_DELETION_NONE,
+                                     (struct base_slice){0}, NULL, 0, NULL, 0);
+    *out = base_buf_view(&mutation);
+    return rc;
+}
+
+static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
+{
+    p->is_final = true;
+    fail(repl, p, BASE_E_UNKNOWN, "a concurrent write or a change of replicas interrupted it");
+}
+
+/* Ends a proposal whose mutation may have been written and overwritten (invariant 4). Needs a
+ * majority's promises, which report no open value. */
+static void seal_outcome(struct repl *repl, struct repli_proposal *p)
+{
+    struct base_slice empty;
+    uint64_t done;
+    (void)repli_poll_find(&p->poll, &done);
+    if (done >= p->our_ballot || p->poll.found >= p->our_ballot) {
+        release(repl, p);
+        fail_as_superseded(repl, p);
+    } else if (make_empty_mutation(p, p->poll.table_id, p->poll.pkey, &empty) == BASE_OK) {
+        p->own = false;
+        p->seals = true;
+        propose(repl, p, empty);
+    } else {
+        release(repl, p);
+        fail(repl, p, BASE_E_NOMEM, "out of memory");
+    }
+}
+
 /* With a majority's promises; or, not `promised`, with what a majority has shown: conditions that
  * do not hold then are answered, too. False: the round is over. */
 static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
@@ -348,9 +395,8 @@ static bool judge(struct repl *repl, struct repli_proposal *p, bool promised)
     } else if (proposes && promised && is_nothing_chosen_since(p)) { /* our ACCEPT was lost */
         p->own = true;
         propose(repl, p, p->ours);
-    } else if (promised && p->unsure && !nothing) { /* it may have been written, and written over */
-        release(repl, p);
-        fail(repl, p, BASE_E_UNKNOWN, "another one came between");
+    } else if (promised && p->unsure && !nothing) {
+        seal_outcome(repl, p);
     } else if (!proposes) {
         answer_judged(repl, p, j.hold, base_buf_view(&j.current));
     }
@@ -452,7 +498,10 @@ static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met
         p->write->outcome.received = repli_poll_count(&p->poll, REPLI_VOTE_AGREED);
         end(repl, p, BASE_OK);
     } else if (p->write && p->own) {
+        p->is_final = true;
         write_at_level(repl, p);
+    } else if (p->seals) {
+        fail_as_superseded(repl, p);
     } else if (p->write) { /* another one's: now ours. Replicas answer when they have written it */
         p->deep = false;
         begin_round(repl, p);
@@ -596,14 +645,10 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write)
 bool repli_paxos_settle(struct repl *repl, const struct base_uuid *table_id, struct base_slice pkey)
 {
     struct repl_outcome outcome = {0};
-    struct base_buf mutation;
     struct repli_proposal *p = proposal_new(repl, SETTLES_MAX);
     if (!p)
         return false;
-    base_buf_init_in_arena(&mutation, &p->arena, SIZE_MAX / 2);
-    int rc = base_mutation_put(&mutation, *table_id, pkey, BASE_DELETION_NONE,
-                               (struct base_slice){0}, NULL, 0, NULL, 0);
-    p->mutation = base_buf_view(&mutation);
+    int rc = make_empty_mutation(p, *table_id, pkey, &p->mutation);
     p->deep = true;
     if (rc == BASE_OK)
         rc = plan(repl, p, &outcome);

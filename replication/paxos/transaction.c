@@ -70,7 +70,8 @@ struct transaction {
     struct base_arena arena;
     struct base_uuid id;
     enum phase phase;
-    bool unsure; /* a part of it may be accepted somewhere */
+    bool unsure;   /* a part of it may be accepted somewhere */
+    bool is_final; /* it has taken effect, or never will */
     unsigned busy;
     struct part *parts;
     size_t part_count;
@@ -160,8 +161,9 @@ static void fail(struct repl *repl, struct transaction *t, int rc, const char *t
         rc = BASE_E_UNKNOWN;
     if (t->client)
         (void)base_err_set(&t->client->outcome.err, rc, "transaction: %s; %s", text,
-                           t->unsure ? "it may take effect or not: read at SERIAL to know"
-                                     : "nothing was written");
+                           !t->unsure    ? "nothing was written"
+                           : t->is_final ? REPLI_OUTCOME_FINAL
+                                         : REPLI_OUTCOME_OPEN);
     if (t->phase == PHASE_PREPARE || t->phase == PHASE_CONFIRM)
         tell_all(repl, t, false);
     end(repl, t, rc);
@@ -562,7 +564,8 @@ static void is_void(struct repl *repl, struct transaction *t)
         t->unsure = false;
         wait_and_try(repl, t, 0);
     } else {
-        fail(repl, t, BASE_E_UNKNOWN, "another one came between");
+        t->is_final = true;
+        fail(repl, t, BASE_E_UNKNOWN, "a concurrent write or a change of replicas interrupted it");
     }
 }
 

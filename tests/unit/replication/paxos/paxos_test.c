@@ -316,8 +316,6 @@ START_TEST(member_leaves)
     enum { WRITES = 20 };
     static struct wt_write t[WRITES];
     static char last[WRITES][16];
-    /* A write of unknown outcome that a minority has accepted may take effect after a read. */
-    char undecided[WRITES][16] = {0};
     struct base_buf topology;
     wt_init(&(struct wt_options){.nodes = 5, .rf = 3, .seed = (uint64_t)_i + 1, .tune = slow_log});
     wt_start_all();
@@ -347,15 +345,12 @@ START_TEST(member_leaves)
             ck_assert_msg(rc == BASE_OK || rc == BASE_E_UNKNOWN, "%s", wt_outcome.err.text);
             snprintf(last[k], sizeof last[k], "%s",
                      rc == BASE_OK ? next : wt_look(1, k, BASE_CL_SERIAL));
-            snprintf(undecided[k], sizeof undecided[k], "%s", next);
             wt_write_fini(&t[k]);
         }
     }
-    for (int k = 0; k < WRITES; k++) {
-        const char *value = wt_look(1, k, BASE_CL_SERIAL);
-        if (strcmp(value, undecided[k]) != 0)
-            ck_assert_str_eq(value, last[k]);
-    }
+    cluster_run(&w, 5 * CLUSTER_S); /* acceptors complete whatever they still hold */
+    for (int k = 0; k < WRITES; k++)
+        ck_assert_str_eq(wt_look(1, k, BASE_CL_SERIAL), last[k]);
     base_buf_fini(&topology);
     wt_end();
 }
