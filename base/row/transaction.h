@@ -36,6 +36,7 @@ struct base_transaction {
      * these; a partition that is missing here is written above its Paxos ballot instead. */
     struct base_slice footprint;
     bool keeps_timestamps; /* as in struct base_write */
+    int consistency; /* enum base_consistency, for writes to tables that are not transactional */
     /* Sets `mutations`: encoded, at most one for each partition. They get their final timestamps
      * afterwards (base/row/overwrite/overwrite.h). None: nothing is written. May not wait. */
     int (*decide)(struct base_transaction *t, struct base_err *err);

@@ -227,6 +227,7 @@ static int add_writes(struct round *round)
     }
     base_arena_fini(&scratch);
     round->what.footprint = base_buf_view(&round->mutations);
+    round->what.consistency = write->consistency;
     return rc;
 }
 

@@ -218,8 +218,10 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         return;
     }
     p->transaction = (struct nodei_transaction){.what = &p->what, .done = transaction_done};
-    p->what = (struct base_transaction){
-        .keeps_timestamps = write->what.keeps_timestamps, .decide = give_mutations, .ctx = p};
+    p->what = (struct base_transaction){.keeps_timestamps = write->what.keeps_timestamps,
+                                        .consistency = write->what.consistency,
+                                        .decide = give_mutations,
+                                        .ctx = p};
     p->cluster = cluster;
     p->write = write;
     base_arena_init(&p->arena);

@@ -3,8 +3,9 @@
  * asks for its mutations to be written if the rows are still the same; if not, the answer has the
  * new ones, and it decides again.
  *
- * question := NODEI_ASK_TRANSACTION, known u8 (1: the digest of the pages that were seen follows,
- *             16 bytes), reads: count varint, each: varint length, a page's command; mutations:
+ * question := NODEI_ASK_TRANSACTION, flags u8 (bit 0: the digest of the pages that were seen follows,
+ *             16 bytes; bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM, which is all that
+ *             an older owner accepts), reads: count varint, each: varint length, a page's command; mutations:
  *             count varint, bytes
  * answer   := u8 1: written; or 0, and for each read: varint length, page
  *
@@ -13,6 +14,7 @@
 #include "node/share/share_private.h"
 
 #include "base/checksum.h"
+#include "base/consistency.h"
 #include "base/row/mutation.h"
 #include "base/row/transaction.h"
 #include "node/client.h"
@@ -23,6 +25,8 @@
 
 /* Of all that one transaction reads: it is answered at once. */
 #define PAGES_BYTES_MAX ((uint64_t)16 << 20)
+
+enum { HAS_DIGEST = 0x01, LEVEL_SHIFT = 4 };
 
 /* The owner. */
 
@@ -145,12 +149,13 @@ int nodei_answer_transaction(struct nodei_answerer *a, struct base_reader *in, s
 {
     struct asked asked = {.what.decide = compare, .out = out, .start = out->len};
     struct base_slice digest;
-    uint8_t known;
+    uint8_t flags;
     asked.what.ctx = &asked;
-    if (!base_get_u8(in, &known) || known > 1 ||
-        (known && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
+    if (!base_get_u8(in, &flags) || flags % (1 << LEVEL_SHIFT) > HAS_DIGEST ||
+        (flags & HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
-    asked.known = known ? digest.data : NULL;
+    asked.known = flags & HAS_DIGEST ? digest.data : NULL;
+    asked.what.consistency = flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
     struct base_schema *schema = node_schema(a->node);
     int rc = get_reads(a, schema, in, &asked.what, err);
     if (rc == BASE_OK)
@@ -237,7 +242,9 @@ int nodei_transact_there(struct node_session *session, struct base_transaction *
             rc = base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
         if (rc != BASE_OK || body.data[0])
             break;
-        head[1] = 1;
+        head[1] = HAS_DIGEST;
+        if (t->consistency != BASE_CL_LOCAL_QUORUM)
+            head[1] |= (uint8_t)(t->consistency << LEVEL_SHIFT);
         base_digest(body.data + 1, body.len - 1, head + 2);
         rc = decide(t, base_slice(body.data + 1, body.len - 1), err);
         if (rc != BASE_OK || t->mutation_count == 0)

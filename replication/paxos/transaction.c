@@ -22,7 +22,9 @@
  *     stand.
  *  4. Mutations get the time of the commit and are raised above what they overwrite on a majority
  *     (base/row/overwrite/overwrite.h), so the later transaction wins.
- *  5. Majorities are always those of SERIAL. */
+ *  5. Majorities are always those of SERIAL.
+ *  6. Writes to tables that are not transactional also meet the client's consistency level before
+ *     it is answered, because those tables can be read at any level. */
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -72,7 +74,8 @@ struct transaction {
     enum phase phase;
     bool unsure;   /* a part of it may be accepted somewhere */
     bool is_final; /* it has taken effect, or never will */
-    unsigned busy;
+    int level;     /* invariant 6 */
+    unsigned busy; /* loops that ask for votes; once it has happened, its writes */
     struct part *parts;
     size_t part_count;
     struct base_transaction_partition *partitions;
@@ -219,7 +222,10 @@ static bool plan(struct repl *repl, struct transaction *t)
         if (r->placement && !r->outdated && !repli_is_outdated(repl, r->epoch))
             continue;
         repli_poll_unplan(repl, r);
-        int rc = repli_poll_plan(repl, r, &t->arena, BASE_CL_ONE, false, outcome);
+        const struct base_table *table = base_schema_table_by_id(repl->schema, r->table_id);
+        const int level =
+            t->client && table && !table->options.transactional ? t->level : BASE_CL_ONE;
+        int rc = repli_poll_plan(repl, r, &t->arena, level, false, outcome);
         if (rc != BASE_OK) {
             const struct base_err why = outcome->err;
             fail(repl, t, rc, why.text);
@@ -302,52 +308,104 @@ struct happened {
     struct transaction *of; /* its rounds say who is told */
 };
 
-static void written(struct repl_write *write)
+static void release_transaction(struct repl *repl, struct transaction *t)
 {
-    struct happened *h = BASE_CONTAINER(write, struct happened, write);
-    struct transaction *t = h->of;
-    if (write->outcome.rc == BASE_OK)
-        tell_all(h->repl, t, true);
-    transaction_free(h->repl, t); /* else the acceptors find out by themselves */
+    if (--t->busy == 0)
+        transaction_free(repl, t);
+}
+
+static void free_happened(struct happened *h)
+{
+    release_transaction(h->repl, h->of);
     base_buf_fini(&h->group);
     free(h);
+}
+
+static void on_majority_written(struct repl_write *write)
+{
+    struct happened *h = BASE_CONTAINER(write, struct happened, write);
+    if (write->outcome.rc == BASE_OK) /* else the acceptors find out by themselves */
+        tell_all(h->repl, h->of, true);
+    free_happened(h);
+}
+
+static void answer_committed(struct repl *repl, struct transaction *t, bool is_level_met)
+{
+    if (t->client && !is_level_met)
+        (void)base_err_set(&t->client->outcome.err, BASE_E_TIMEOUT,
+                           "transaction: it is committed, but too few replicas have acknowledged "
+                           "it for consistency level %s; do not repeat it",
+                           base_consistency_name(t->level));
+    answer(repl, t, is_level_met ? BASE_OK : BASE_E_TIMEOUT);
+}
+
+static void on_level_written(struct repl_write *write)
+{
+    struct happened *h = BASE_CONTAINER(write, struct happened, write);
+    answer_committed(h->repl, h->of, write->outcome.rc == BASE_OK);
+    free_happened(h);
+}
+
+/* Returns whether a read that overlaps the client's level could miss the accepted part. */
+static bool needs_level_write(const struct repl *repl, const struct repli_poll *r)
+{
+    return !r->table->options.transactional &&
+           (repli_poll_level_needs_all(repl, r) ||
+            !repli_poll_is_met(repl, r, &r->level, repli_vote_agreed));
+}
+
+/* Writes all mutations to a majority, or with `at_level` those that invariant 6 needs. Returns
+ * NOTFOUND if there are none, or NOMEM; the write's callback is not called then. */
+static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
+{
+    struct base_buf group;
+    struct repli_value value;
+    size_t count = 0;
+    int rc = BASE_OK;
+    base_buf_init(&group, SIZE_MAX / 2);
+    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
+        const struct part *part = &t->parts[i];
+        if (!part->is_mine || (at_level && !needs_level_write(repl, &part->poll)) ||
+            !repli_value_get(part->value, &value) || !value.changes)
+            continue;
+        rc = base_buf_put_slice(&group, value.mutation);
+        count++;
+    }
+    struct happened *h = rc == BASE_OK && count ? calloc(1, sizeof *h) : NULL;
+    if (!h) {
+        base_buf_fini(&group);
+        return count ? BASE_E_NOMEM : BASE_E_NOTFOUND;
+    }
+    *h = (struct happened){.repl = repl, .group = group, .of = t};
+    h->write.what = (struct base_write){.mutations = base_buf_view(&h->group),
+                                        .mutation_count = count,
+                                        .consistency = at_level ? t->level : BASE_CL_QUORUM};
+    h->write.done = at_level ? on_level_written : on_majority_written;
+    if (at_level)
+        h->write.timeout_ns =
+            t->deadline_ns > repli_now(repl) ? t->deadline_ns - repli_now(repl) : 1;
+    t->busy++;
+    repl_write_start(repl, &h->write);
+    return BASE_OK;
 }
 
 /* Everybody's part is accepted. */
 static void happened(struct repl *repl, struct transaction *t)
 {
-    struct happened *h = calloc(1, sizeof *h);
-    struct repli_value value;
-    size_t count = 0;
-    int rc = h ? BASE_OK : BASE_E_NOMEM;
-    if (h)
-        base_buf_init(&h->group, SIZE_MAX / 2);
-    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
-        if (!t->parts[i].is_mine || !repli_value_get(t->parts[i].value, &value) || !value.changes)
-            continue;
-        rc = base_buf_put_slice(&h->group, value.mutation);
-        count++;
-    }
     t->phase = PHASE_WAITS;
-    for (size_t i = 0; i < t->part_count; i++)
+    for (size_t i = 0; i < t->part_count; i++) {
         repli_poll_stop(repl, &t->parts[i].poll);
-    unlist(repl, t);
-    answer(repl, t, BASE_OK);
-    if (rc != BASE_OK || count == 0) {
-        tell_all(repl, t, rc == BASE_OK);
-        transaction_free(repl, t);
-        if (h)
-            base_buf_fini(&h->group);
-        free(h);
-        return;
+        repli_line_leave(repl, &t->parts[i].poll);
     }
-    h->repl = repl;
-    h->of = t;
-    h->write.what = (struct base_write){.mutations = base_buf_view(&h->group),
-                                        .mutation_count = count,
-                                        .consistency = BASE_CL_QUORUM};
-    h->write.done = written;
-    repl_write_start(repl, &h->write); /* for a majority alone: others wait for the end */
+    unlist(repl, t);
+    t->busy++;
+    int rc = t->client ? write_parts(repl, t, true) : BASE_E_NOTFOUND;
+    if (rc != BASE_OK)
+        answer_committed(repl, t, rc == BASE_E_NOTFOUND);
+    rc = write_parts(repl, t, false);
+    if (rc != BASE_OK)
+        tell_all(repl, t, rc == BASE_E_NOTFOUND);
+    release_transaction(repl, t);
 }
 
 /* A client's. */
@@ -764,6 +822,7 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
                                   "transaction: too many requests are under way here; nothing was "
                                   "written: repeat it later");
     t->admitted = cost;
+    t->level = what->consistency == BASE_CL_ANY ? BASE_CL_ONE : what->consistency;
     t->deadline_ns = t->started_ns + (client->timeout_ns ? client->timeout_ns
                                                          : repl->config.conditional_timeout_ns);
     for (size_t i = 0; i < what->partition_count && rc == BASE_OK; i++)

@@ -28,6 +28,7 @@ struct job {
     struct bank_transaction model;
     struct wt_write writes; /* where the mutations are put together */
     size_t node;
+    int consistency;
     bool busy, done;
 };
 
@@ -114,6 +115,7 @@ static void begin(struct job *j, size_t node)
                                         .read_count = (size_t)j->model.count,
                                         .partitions = j->partitions,
                                         .partition_count = (size_t)j->model.count,
+                                        .consistency = j->consistency,
                                         .decide = decide};
     j->transaction = (struct repl_transaction){.what = &j->what, .done = job_done};
     repl_transaction_start(w.nodes[node].repl, &j->transaction);
@@ -178,6 +180,28 @@ START_TEST(by_hand)
         ck_assert_int_eq(j.model.values[2].gain, i ? -80 : -40);
     }
     ck_assert_uint_eq(bank.applied, 2);
+    wt_end();
+}
+END_TEST
+
+/* The table is not transactional, so it can be read at ONE, which waits for no accepted value. */
+START_TEST(level_of_all_replicas_is_written_before_the_answer)
+{
+    static const struct {
+        unsigned rf;
+        int level;
+    } cases[] = {{1, BASE_CL_ONE}, {2, BASE_CL_LOCAL_QUORUM}, {3, BASE_CL_ALL}};
+    static struct job j;
+    size_t owners[3];
+    wt_init(&(struct wt_options){.nodes = 3, .guests = 1, .rf = cases[_i].rf});
+    wt_start_all();
+    open_accounts(0);
+    init_job(&j, bank_make_transfer(2, 3, 40));
+    j.consistency = cases[_i].level;
+    ck_assert_int_eq(run(&j, 3, 0), BASE_OK);
+    for (int k = 2; k <= 3; k++)
+        for (size_t n = wt_owners(0, k, owners); n-- > 0;)
+            ck_assert_str_ne(wt_get(owners[n], k, 1), "");
     wt_end();
 }
 END_TEST
@@ -295,6 +319,7 @@ int main(void)
     TCase *hand = tcase_create("by_hand");
     tcase_set_timeout(hand, 120);
     tcase_add_test(hand, by_hand);
+    tcase_add_loop_test(hand, level_of_all_replicas_is_written_before_the_answer, 0, 3);
     tcase_add_loop_test(hand, crowd, 0, 5);
     tcase_add_loop_test(hand, coordinator_dies, 0, 60);
     suite_add_tcase(s, hand);
