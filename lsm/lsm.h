@@ -128,10 +128,10 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
  * commit-log record: after a crash all of them are there or none. All mutations of one partition of
  * a table become visible together, wherever they are in the group. The bytes must have passed
  * base_mutation_check if they come from outside. mutation_count: how many. On failure nothing is
- * applied. If the sync failed (IO), the store has stopped writing and the group may be there after a
- * restart; until then readers see it in periodic mode only. Waits when memtables are full (back-pressure) up to
- * timeout_ns, then OVERLOADED. NOSPACE, STOPPED, NOTFOUND (a table that is not open), LIMIT, NOMEM.
- * */
+ * applied. If the sync failed (IO), the store has stopped writing and the group may be there after
+ * a restart; until then readers see it in periodic mode only. Waits when memtables are full (back-
+ * pressure) up to timeout_ns, then OVERLOADED. NOSPACE, STOPPED, NOTFOUND (a table that is not
+ * open), LIMIT, NOMEM. */
 BASE_MUST int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
                         enum lsm_durability durability, uint64_t timeout_ns, struct base_err *err);
 /* Applies a group like lsm_write, for a writer that knows the schema up to the metadata epoch

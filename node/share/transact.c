@@ -3,10 +3,11 @@
  * asks for its mutations to be written if the rows are still the same; if not, the answer has the
  * new ones, and it decides again.
  *
- * question := NODEI_ASK_TRANSACTION, flags u8 (bit 0: the digest of the pages that were seen follows,
- *             16 bytes; bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM, which is all that
- *             an older owner accepts), reads: count varint, each: varint length, a page's command; mutations:
- *             count varint, bytes
+ * question := NODEI_ASK_TRANSACTION, flags u8, [digest of the pages that were seen, 16 bytes],
+ *             reads: count varint, each: varint length, a page's command; mutations: count varint,
+ *             bytes
+ * flags    := bit 0: there is a digest. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM,
+ *             which an older owner accepts too
  * answer   := u8 1: written; or 0, and for each read: varint length, page
  *
  * Invariants:

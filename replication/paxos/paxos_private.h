@@ -30,8 +30,8 @@ struct transaction;
 #define REPLI_PAXOS_SETTLE_NS (UINT64_C(400) * 1000000u)
 #define REPLI_PAXOS_SETTLE_MAX_NS (UINT64_C(10) * 1000000000u)
 
-/* The ends of the errors for an unknown outcome. A read has no ballot, so it cannot rule out a value
- * that only a minority has accepted; only a later round that is chosen does (decision 27). */
+/* The ends of the errors for an unknown outcome. A read has no ballot, so it cannot rule out a
+ * value that only a minority has accepted; only a later round that is chosen does (decision 27). */
 #define REPLI_OUTCOME_FINAL "it may have taken effect: read at SERIAL to know"
 #define REPLI_OUTCOME_OPEN                                                                         \
     "it may take effect or not, even after a read, until a later conditional write or "            \
