@@ -20,19 +20,25 @@
 
 /* Collections. */
 
-static int put_elements(struct base_row_builder *row, struct base_explode *it,
-                        const struct base_cell *like, struct base_err *err)
+/* List positions come from the node's clock, whatever the write's timestamp is, so that later
+ * appends and prepends land at the right end. */
+static int put_elements(const struct vtabi_write *w, struct base_row_builder *row,
+                        struct base_explode *it, const struct base_cell *like)
 {
+    enum { TICKS_PER_US = 10 };
     bool is_list = it->type->kind == BASE_TYPE_LIST, end = false;
     uint8_t node[8];
+    int64_t ticks = 0;
     if (is_list)
         node_random(node, sizeof node);
-    for (uint32_t i = 0;; i++) {
+    for (;; ticks++) {
         struct base_cell cell = *like;
         struct base_uuid position;
+        if (is_list && ticks % TICKS_PER_US == 0)
+            ticks = node_timestamp(w->table->link->node) * TICKS_PER_US;
         if (is_list)
-            position = base_list_place(like->ts * 10 + i, node);
-        int rc = base_explode_next(it, is_list ? &position : NULL, &cell, &end, err);
+            position = base_list_place(ticks, node);
+        int rc = base_explode_next(it, is_list ? &position : NULL, &cell, &end, w->err);
         if (rc != BASE_OK || end)
             return rc;
         rc = base_row_put_cell(row, &cell);
@@ -43,9 +49,9 @@ static int put_elements(struct base_row_builder *row, struct base_explode *it,
 
 /* Assign a serialized value: deletion of what was, then the elements. `like` has column, ts, and
  * EXPIRING with ttl and expiry (else local_s is now). */
-static int put_collection(struct base_row_builder *row, const struct base_type *type,
-                          struct base_slice value, const struct base_cell *like,
-                          struct base_err *err)
+static int put_collection(const struct vtabi_write *w, struct base_row_builder *row,
+                          const struct base_type *type, struct base_slice value,
+                          const struct base_cell *like)
 {
     bool expires = (like->flags & BASE_CELL_EXPIRING) != 0;
     struct base_cell deletion = {.column = like->column,
@@ -58,9 +64,9 @@ static int put_collection(struct base_row_builder *row, const struct base_type *
         cell.local_s = 0;
     int rc = base_row_put_cell(row, &deletion);
     if (rc == BASE_OK)
-        rc = base_explode_begin(&it, type, value, err);
+        rc = base_explode_begin(&it, type, value, w->err);
     if (rc == BASE_OK)
-        rc = put_elements(row, &it, &cell, err);
+        rc = put_elements(w, row, &it, &cell);
     base_explode_fini(&it);
     return rc;
 }
@@ -212,7 +218,7 @@ static int put_value(struct vtabi_write *w, struct base_row_builder *row,
                                  .ttl = w->ttl,
                                  .local_s = w->ttl ? expires_s(w) : w->now_s,
                                  .flags = w->ttl ? BASE_CELL_EXPIRING : 0};
-        return put_collection(row, c->type, value, &like, w->err);
+        return put_collection(w, row, c->type, value, &like);
     }
     if (w->ttl == 0)
         return base_row_put_value(row, c->id, value);

@@ -162,6 +162,7 @@ struct nodei_timestamps {
     pthread_mutex_t durable_mutex;        /* over one of the durable limit; taken after `mutex` */
     _Atomic int64_t short_us, durable_us; /* as recorded (base/timestamp/timestamp.h) */
     uint64_t boot;                        /* a hash of the kernel's boot id; 0: unknown */
+    _Atomic uint64_t lease_end_ns;        /* when the owner must be asked again; monotonic */
     struct base_job renewal;
 };
 /* Reads the limits and waits until the clock has passed them (base/timestamp/timestamp.h). The

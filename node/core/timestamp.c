@@ -6,7 +6,10 @@
  *  1. A timestamp is returned only when both limits are greater (if the disk refuses: after that
  *     was logged; writes will be refused by the store for the same cause).
  *  2. The short limit is written before the durable limit that is derived from it.
- *  3. last_us only grows. */
+ *  3. last_us only grows.
+ *  4. A process that does not own the directory draws a timestamp only within LEASE_US of a request
+ *     to the owner, and a new owner whose clock is behind waits that long. So no timestamp comes
+ *     from the shared memory of a dead owner once its successor has issued one. */
 #include "base/timestamp/timestamp.h"
 #include "base/checksum.h"
 #include "base/fs.h"
@@ -20,6 +23,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#define LEASE_US INT64_C(10000)
 #define FLOOR_NAME "timestamp_floor_us"
 #define SHORT_LIMIT_LEN 16 /* le64 limit, le64 checksum (docs/formats/data_directory.md) */
 
@@ -128,8 +132,8 @@ static void resume(struct node *node, struct base_timestamp_limits limits)
 {
     const int64_t wall_us = base_clock_wall(node->clock).us;
     const struct base_timestamp_start start = base_timestamp_resume(limits, wall_us);
-    struct timespec left = {(time_t)(start.wait_us / 1000000),
-                            (long)(start.wait_us % 1000000 * 1000)};
+    const int64_t wait_us = start.last_us > wall_us + start.wait_us ? LEASE_US : start.wait_us;
+    struct timespec left = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000 * 1000)};
     if (start.wait_us > BASE_TIMESTAMP_SHORT_US)
         base_logf(node->log, start.wait_us > 1000000 ? BASE_LOG_WARN : BASE_LOG_INFO,
                   "waiting %lld ms for the clock to pass the timestamps that the previous run "
@@ -140,7 +144,7 @@ static void resume(struct node *node, struct base_timestamp_limits limits)
                   "write timestamps go on %lld s ahead of the clock: it was ahead when this node "
                   "ran before",
                   (long long)((start.last_us - wall_us) / 1000000));
-    while (start.wait_us && nanosleep(&left, &left) != 0 && errno == EINTR)
+    while (wait_us && nanosleep(&left, &left) != 0 && errno == EINTR)
         continue;
     if (atomic_load(&node->bulletin->last_us) < start.last_us)
         atomic_store(&node->bulletin->last_us, start.last_us);
@@ -210,9 +214,21 @@ static void move_limit(struct node *node)
         elsewhere->renew_timestamps(node);
 }
 
+/* Invariant 4. The request switches this process to the current owner's shared memory. */
+static void renew_lease(struct node *node)
+{
+    const uint64_t now_ns = base_clock_mono(node->clock).ns;
+    if (now_ns < atomic_load(&node->timestamps.lease_end_ns))
+        return;
+    move_limit(node);
+    atomic_store(&node->timestamps.lease_end_ns, now_ns + LEASE_US * 1000);
+}
+
 int64_t node_timestamp(struct node *node)
 {
     struct nodei_bulletin *b = node->bulletin;
+    if (atomic_load_explicit(&node->elsewhere, memory_order_relaxed))
+        renew_lease(node);
     const int64_t next = base_timestamp_next(&b->last_us, base_clock_wall(node->clock).us);
     if (BASE_UNLIKELY(next >= atomic_load(&b->limit_us)))
         move_limit(node);

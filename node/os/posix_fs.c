@@ -224,10 +224,16 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
     struct posix_file *file = malloc(sizeof *file + len);
     if (!file)
         return base_err_set(err, BASE_E_NOMEM, "open %s: out of memory", path);
-    file->fd = open_retry(path, how);
+    struct stat st;
+    file->fd = open_retry(path, how | O_NONBLOCK); /* opening a FIFO would block */
     if (file->fd < 0) {
         free(file);
         return base_err_errno(err, "open", path);
+    }
+    if (fstat(file->fd, &st) == 0 && !S_ISREG(st.st_mode)) {
+        close(file->fd);
+        free(file);
+        return base_err_set(err, BASE_E_CORRUPT, "open %s: not a regular file; remove it", path);
     }
     file->direct_fd = -1;
     file->streams = flags & BASE_OPEN_STREAM;
