@@ -22,7 +22,9 @@
 #include <lmdb.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/checksum.h"
@@ -349,6 +351,30 @@ static void reserve_space(struct lmdb_catalog *c)
     pthread_rwlock_unlock(&c->gate);
 }
 
+/* LMDB reports a short write as EIO. Returns the errno of the lack of space that explains it: a
+ * full disk, a quota or the limit on file size. Returns EIO if the data file can still grow. */
+static int explain_io_error(struct lmdb_catalog *c)
+{
+    mdb_filehandle_t fd;
+    struct stat st;
+    struct statvfs disk;
+    struct rlimit limit;
+    int errnum = EIO;
+    pthread_rwlock_rdlock(&c->gate);
+    if (c->env && mdb_env_get_fd(c->env, &fd) == 0 && fstat(fd, &st) == 0) {
+        if (getrlimit(RLIMIT_FSIZE, &limit) == 0 && (rlim_t)st.st_size >= limit.rlim_cur)
+            errnum = EFBIG;
+        else if (fstatvfs(fd, &disk) == 0 && disk.f_blocks &&
+                 (uint64_t)disk.f_bavail * disk.f_frsize < (uint64_t)RESERVE_SIZE)
+            errnum = ENOSPC;
+        else if (fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, RESERVE_SIZE) != 0 &&
+                 (errno == ENOSPC || errno == EDQUOT))
+            errnum = errno;
+    }
+    pthread_rwlock_unlock(&c->gate);
+    return errnum;
+}
+
 static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, size_t n,
                        struct base_err *err)
 {
@@ -362,6 +388,8 @@ static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, siz
         int mdb = try_write(c, pairs, n, &at, &seen);
         if (mdb == 0)
             reserve_space(c);
+        if (mdb == EIO)
+            mdb = explain_io_error(c);
         if (mdb == MDB_MAP_FULL)
             mdb = grow_map(c, seen);
         else

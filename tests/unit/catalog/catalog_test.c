@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -448,6 +449,27 @@ START_TEST(a_full_map_refuses_and_goes_on)
 }
 END_TEST
 
+/* The limit lies inside the pages of the value, so the write is short instead of failing. */
+START_TEST(a_short_write_is_reported_as_no_space)
+{
+    static char value[40001];
+    struct rlimit before;
+    struct stat st;
+    char path[128];
+    memset(value, 'v', sizeof value - 1);
+    ck_ok(cat_open_lmdb(dir, &cat, &err), err);
+    snprintf(path, sizeof path, "%s/data.mdb", dir);
+    ck_assert(stat(path, &st) == 0 && getrlimit(RLIMIT_FSIZE, &before) == 0);
+    signal(SIGXFSZ, SIG_IGN);
+    ck_assert(
+        !setrlimit(RLIMIT_FSIZE, &(struct rlimit){(rlim_t)st.st_size + 20000, before.rlim_max}));
+    const int rc = put("large", value);
+    ck_assert(!setrlimit(RLIMIT_FSIZE, &before));
+    ck_assert_msg(rc == BASE_E_NOSPACE, "%s", err.text);
+    ck_assert_int_eq(put("large", value), BASE_OK);
+}
+END_TEST
+
 struct worker {
     pthread_t thread;
     int number, failures;
@@ -688,6 +710,7 @@ int main(void)
     tcase_add_test(tc, a_failed_install_is_all_or_nothing);
     tcase_add_test(tc, the_map_grows);
     tcase_add_test(tc, a_full_map_refuses_and_goes_on);
+    tcase_add_test(tc, a_short_write_is_reported_as_no_space);
     tcase_add_test(tc, threads_write_read_and_grow_together);
     tcase_add_test(tc, a_flipped_bit_in_a_stored_value_names_its_key);
     tcase_add_test(tc, a_file_cut_while_open_is_an_error);
