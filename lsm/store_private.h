@@ -222,6 +222,7 @@ struct lsm_store {
      * and mutations. The lock is taken after switch_lock. */
     pthread_mutex_t unapplied_lock;
     struct base_buf unapplied;
+    size_t unapplied_promised; /* bytes of its capacity that large writes in progress may need */
     atomic_bool has_unapplied;
     /* blocks on their way to other stores and from them */
     pthread_mutex_t transfers_lock; /* of the lists; taken with no other */

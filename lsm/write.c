@@ -336,6 +336,41 @@ int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err)
     return rc;
 }
 
+/* Groups up to this size share LSMI_UNAPPLIED_RESERVE: it suffices for 64 concurrent writers. */
+enum { SMALL_GROUP_SIZE = 16 << 10 };
+
+/* Makes sure that defer_group will not have to allocate for a large group. Returns false if memory
+ * runs out. Otherwise the caller must call release_deferral_space when the write ends. */
+static bool reserve_deferral_space(struct lsm_store *store, size_t group_len)
+{
+    if (BASE_LIKELY(group_len <= SMALL_GROUP_SIZE))
+        return true;
+    pthread_mutex_lock(&store->unapplied_lock);
+    const size_t promised = store->unapplied_promised + 16 + group_len;
+    const bool ok =
+        base_buf_reserve(&store->unapplied, LSMI_UNAPPLIED_RESERVE + promised) == BASE_OK;
+    if (ok)
+        store->unapplied_promised = promised;
+    pthread_mutex_unlock(&store->unapplied_lock);
+    return ok;
+}
+
+static void release_deferral_space(struct lsm_store *store, size_t group_len)
+{
+    struct base_buf *all = &store->unapplied, smaller;
+    if (BASE_LIKELY(group_len <= SMALL_GROUP_SIZE))
+        return;
+    pthread_mutex_lock(&store->unapplied_lock);
+    store->unapplied_promised -= 16 + group_len;
+    base_buf_init(&smaller, all->len_max);
+    if (!store->unapplied_promised && !all->len && all->cap > 2 * LSMI_UNAPPLIED_RESERVE &&
+        base_buf_reserve(&smaller, LSMI_UNAPPLIED_RESERVE) == BASE_OK) {
+        base_buf_fini(all);
+        *all = smaller;
+    }
+    pthread_mutex_unlock(&store->unapplied_lock);
+}
+
 /* Keeps a copy of the group for lsmi_apply_unapplied. Returns false if there is no room for it. */
 static bool defer_group(struct lsm_store *store, struct base_slice group, uint64_t position)
 {
@@ -452,6 +487,9 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     }
     if (rc == BASE_OK)
         rc = lsmi_apply_unapplied(store, err);
+    const bool has_space = rc == BASE_OK && reserve_deferral_space(store, group.len);
+    if (rc == BASE_OK && !has_space)
+        rc = base_err_no_memory(err, "write");
     if (rc == BASE_OK && durability != LSM_DURABLE_MEMORY)
         rc = lsmi_log_append(store->log, group, (uint32_t)mutation_count, &position, err);
     else if (rc == BASE_OK)
@@ -470,6 +508,8 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
         if (BASE_UNLIKELY(rc != BASE_OK))
             rc = recover_group(store, group, position, applied, rc, err);
     }
+    if (has_space)
+        release_deferral_space(store, group.len);
     pthread_rwlock_unlock(&store->write_gate);
     free_index(&index);
     if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))

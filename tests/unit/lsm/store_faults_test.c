@@ -10,6 +10,7 @@
 #include "base/row/read.h"
 #include "base/type/key.h"
 #include "lsm/lsm.h"
+#include "tests/lib/alloc_fault.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -237,6 +238,37 @@ START_TEST(test_failing_flush)
 }
 END_TEST
 
+/* Memory runs out at each allocation of a 3 MB group in turn, and comes back after the write. */
+START_TEST(test_large_group_without_memory)
+{
+    enum { ROWS = 6 };
+    static char value[500000];
+    struct base_buf group;
+    memset(value, 'v', sizeof value - 1);
+    base_buf_init(&group, SIZE_MAX);
+    for (uint64_t key = 0; key < ROWS; key++)
+        store_mutation(&group, STORE_T1, key, 1, value);
+    for (uint64_t k = 0, hit = true; hit; k++) {
+        struct store_tables w;
+        store_tables_init(&w, 7);
+        w.s.options.memtable_size_max = 64 << 20;
+        w.s.options.commitlog_segment_size = 8 << 20;
+        w.s.options.commitlog_total_size = 64 << 20;
+        store_tables_open(&w);
+        alloc_fault_set(k, UINT32_MAX);
+        /* Without the log, because the simulated disk allocates too. */
+        int rc = lsm_write(w.s.store, base_buf_view(&group), ROWS, LSM_DURABLE_MEMORY, 0, &w.s.err);
+        hit = alloc_fault_clear();
+        ck_assert_msg(rc == BASE_OK || rc == BASE_E_NOMEM, "%s", w.s.err.text);
+        store_put(&w, ROWS, 1, "after");
+        ck_assert_uint_eq(store_count(&w, w.table), rc == BASE_OK ? ROWS + 1 : 1);
+        store_tables_die(&w, false);
+        store_tables_fini(&w);
+    }
+    base_buf_fini(&group);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("store_faults");
@@ -248,6 +280,7 @@ int main(void)
     tcase_add_test(tc, test_compaction_resumes_after_read_error);
     tcase_add_test(tc, test_no_space);
     tcase_add_test(tc, test_failing_flush);
+    tcase_add_test(tc, test_large_group_without_memory);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
 }
