@@ -10,13 +10,17 @@
 
 #include "base/log.h"
 #include "node/core/core.h"
+#include "node/core/option.h"
+
+#define SIZE_LIMIT_REASON                                                                          \
+    "this limit is not enforced; native_transport_max_frame_size limits requests"
 
 /* A rule applies to the options that it names and to everything nested in them. If several rules
  * apply, the one with the longest name wins. Lists are separated by spaces. */
 static const struct rule {
     const char *names; /* "*." stands for client_encryption_options and server_encryption_options */
     const char *accepted; /* the values that describe what the node does anyway */
-    const char *warned;   /* values that are accepted with a warning; also "*" or ">=NUMBER" */
+    const char *warned;   /* values that are accepted with a warning; also "*", ">=N", ">=SIZE" */
     const char *reason;   /* what the node does instead; NULL: any value is ignored */
 } rules[] = {
     /* Access. */
@@ -81,6 +85,10 @@ static const struct rule {
      "there is no runtime check of linearizability"},
     {"startup_checks.check_data_resurrection.enabled", "false", "",
      "there is no heartbeat file that prevents a start"},
+    {"startup_checks.check_filesystem_ownership.enabled", "false", "",
+     "there is no check of an ownership file"},
+    {"reject_out_of_token_range_requests", "false", "",
+     "a replica checks that it owns a token only if the coordinator's ring is outdated"},
     {"repaired_data_tracking_for_partition_reads_enabled "
      "repaired_data_tracking_for_range_reads_enabled report_unconfirmed_repaired_data_mismatches",
      "false", "", "reads do not compare repaired data separately"},
@@ -115,9 +123,16 @@ static const struct rule {
      "a read does not fail because of the tombstones that it scans"},
     {"replica_filtering_protection.cached_rows_fail_threshold", "", ">=32000",
      "this guardrail is not enforced"},
-    {"max_mutation_size max_value_size sai_frozen_term_size_fail_threshold "
-     "sai_string_term_size_fail_threshold sai_vector_term_size_fail_threshold",
-     "", "*", "this limit is not enforced; native_transport_max_frame_size limits requests"},
+    {"max_mutation_size", "", ">=16MiB", SIZE_LIMIT_REASON},
+    {"max_value_size", "", ">=256MiB", SIZE_LIMIT_REASON},
+    {"internode_max_message_size native_transport_max_message_size", "", "", SIZE_LIMIT_REASON},
+    {"sai_frozen_term_size_fail_threshold sai_string_term_size_fail_threshold", "", ">=8KiB",
+     "this guardrail is not enforced"},
+    {"sai_vector_term_size_fail_threshold", "", ">=32KiB", "this guardrail is not enforced"},
+    {"max_hints_size_per_host", "0B 0KiB 0MiB 0GiB 0", "",
+     "max_hints_size limits the hints for all hosts together"},
+    {"min_free_space_per_drive", "0B 0KiB 0MiB 0GiB 0", "50MiB",
+     "compaction keeps no disk space free"},
     /* Without effect. Certificates are PEM files, and TLS does not start without them. */
     {.names =
          "*.algorithm *.certificate_validity_warn_threshold *.keystore *.keystore_password "
@@ -176,7 +191,7 @@ static const struct rule {
          "internode_application_receive_queue_reserve_global_capacity "
          "internode_application_send_queue_reserve_endpoint_capacity "
          "internode_application_send_queue_reserve_global_capacity "
-         "internode_error_reporting_exclusions internode_max_message_size "
+         "internode_error_reporting_exclusions "
          "internode_socket_receive_buffer_size internode_socket_send_buffer_size "
          "internode_streaming_tcp_user_timeout internode_tcp_connect_timeout "
          "internode_tcp_user_timeout internode_timeout intersect_filtering_query_warned "
@@ -187,15 +202,15 @@ static const struct rule {
          "local_read_size_warn_threshold log_out_of_token_range_requests "
          "materialized_views_on_repair_enabled materialized_views_per_table_warn_threshold "
          "max_concurrent_automatic_sstable_upgrades max_hints_delivery_threads max_hints_file_size "
-         "max_hints_size_per_host max_space_usable_for_compactions_in_percentage "
+         "max_space_usable_for_compactions_in_percentage "
          "max_streaming_retries max_top_size_partition_count max_top_tombstone_partition_count "
          "maximum_replication_factor_warn_threshold memtable memtable_allocation_type "
          "memtable_cleanup_threshold memtable_flush_writers memtable_offheap_space "
-         "min_free_space_per_drive min_tracked_partition_size "
+         "min_tracked_partition_size "
          "min_tracked_partition_tombstone_count "
          "minimum_replication_factor_warn_threshold native_transport_flush_in_batches_legacy "
          "native_transport_max_auth_threads native_transport_max_backoff_on_queue_overload "
-         "native_transport_max_message_size native_transport_max_requests_per_second "
+         "native_transport_max_requests_per_second "
          "native_transport_max_threads native_transport_min_backoff_on_queue_overload "
          "native_transport_queue_max_item_age_threshold native_transport_receive_queue_capacity "
          "native_transport_throw_on_overload native_transport_timeout networking_cache_size "
@@ -212,7 +227,7 @@ static const struct rule {
          "permissions_cache_active_update permissions_cache_max_entries "
          "permissions_update_interval "
          "permissions_validity range_tombstone_list_growth_factor read_consistency_levels_warned "
-         "read_thresholds_enabled reject_out_of_token_range_requests "
+         "read_thresholds_enabled "
          "reject_repair_compaction_threshold repair repair_command_pool_full_strategy "
          "repair_command_pool_size repair_disk_headroom_reject_ratio repair_request_timeout "
          "repair_session_max_tree_depth repair_session_space repair_state_expires "
@@ -304,6 +319,9 @@ static const char *normalize_value(const char *value)
 static bool has_value(const char *list, const char *value)
 {
     struct base_slice word;
+    uint64_t least, size;
+    if (strncmp(list, ">=", 2) == 0 && nodei_parse_size(list + 2, &least))
+        return nodei_parse_size(value, &size) && size >= least;
     if (strncmp(list, ">=", 2) == 0)
         return strtoll(value, NULL, 10) >= strtoll(list + 2, NULL, 10);
     while (next_word(&list, &word))

@@ -36,6 +36,9 @@ enum { NODEI_OPTIONS_MAX = 128, NODEI_OPTION_TEXT = 1024 };
 extern const struct nodei_option nodei_options[];
 extern const size_t nodei_option_count;
 
+/* Parses a size such as "64MiB" into bytes. Returns false if `text` is not a size. */
+bool nodei_parse_size(const char *text, uint64_t *bytes);
+
 struct nodei_settings;
 bool nodei_option_is(const struct nodei_option *o, const char *name); /* or its alias */
 /* Its value as text, as it may be set. */

@@ -69,6 +69,11 @@ static bool parse_units(const char *text, const struct unit *units, const char *
     return false;
 }
 
+bool nodei_parse_size(const char *text, uint64_t *bytes)
+{
+    return parse_units(text, size_units, "", bytes);
+}
+
 /* The shortest exact spelling. */
 static void print_units(uint64_t n, const struct unit *units, const char *suffix, char *text,
                         size_t size)

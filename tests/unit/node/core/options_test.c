@@ -244,6 +244,15 @@ START_TEST(missing_protections_are_refused)
         "write_consistency_levels_disallowed: [ANY]",
         "table_properties_disallowed:\n  - gc_grace_seconds",
         "tombstone_failure_threshold: 1000",
+        "max_mutation_size: 1024KiB",
+        "max_value_size: 255MiB",
+        "max_value_size: many",
+        "sai_string_term_size_fail_threshold: 1KiB",
+        "native_transport_max_message_size: 1MiB",
+        "max_hints_size_per_host: 1GiB",
+        "min_free_space_per_drive: 10GiB",
+        "reject_out_of_token_range_requests: true",
+        "startup_checks: {check_filesystem_ownership: {enabled: true}}",
         "disk_failure_policy: die",
         "startup_checks: {check_data_resurrection: {enabled: true}}",
         "client_encryption_options: {cipher_suites: [TLS_AES_256_GCM_SHA384]}",
@@ -254,6 +263,7 @@ START_TEST(missing_protections_are_refused)
     static const char *const silent_lines[] = {
         "auto_snapshot: false",
         "incremental_backups:",
+        "reject_out_of_token_range_requests: false\nmax_hints_size_per_host: 0MiB",
         "allow_filtering_enabled: on",
         "tables_fail_threshold: -1\ntables_warn_threshold: 100",
         "write_consistency_levels_disallowed: []",
@@ -271,6 +281,9 @@ START_TEST(missing_protections_are_refused)
     ck_assert_int_eq(load("tombstone_failure_threshold: 500000\ndata_file_directories: [/a, /b]"),
                      0);
     ck_assert_str_eq(settings.unenforced, "tombstone_failure_threshold, data_file_directories");
+    settings.unenforced[0] = 0;
+    ck_assert_int_eq(load("max_mutation_size: 16384KiB\nmax_value_size: 1GiB"), 0);
+    ck_assert_str_eq(settings.unenforced, "max_mutation_size, max_value_size");
 }
 END_TEST
 
