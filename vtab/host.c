@@ -344,6 +344,11 @@ static int check_write(void *link, struct base_err *err)
     return vtabi_check_writable(link, err);
 }
 
+static void report_wait(const char *reason)
+{
+    sqlite3_log(SQLITE_WARNING, "ringlet: %s", reason);
+}
+
 int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, size_t option_count,
                     bool create, struct base_err *err)
 {
@@ -379,6 +384,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         .dir = link->dir,
         .options = options,
         .option_count = option_count,
+        .report_wait = report_wait,
         .temporary = link->temporary,
         .read_only = read_only,
         .owner_file = is_directory ? get_database_of_store(link, file, sizeof file) : NULL,

@@ -209,6 +209,7 @@ struct node {
     struct nodei_settings settings;
     struct cql_limits cql_limits; /* of them */
     struct base_log *log;
+    void (*report_wait)(const char *reason); /* see struct node_config */
     struct base_fs *fs;
     struct base_clock *clock;
     struct base_random *random;

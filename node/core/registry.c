@@ -135,6 +135,7 @@ static struct node *new_node(const struct node_config *config, const struct stat
     node->guest = config->contacts != NULL;
     node->temporary = config->temporary;
     node->log = config->log;
+    node->report_wait = config->report_wait;
     atomic_init(&node->is_reader, config->read_only && !node->guest && !node->temporary);
     return node;
 }

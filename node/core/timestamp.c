@@ -127,6 +127,18 @@ void nodei_timestamps_renew(struct node *node)
     pthread_mutex_unlock(&t->mutex);
 }
 
+static void explain_wait(struct node *node, int64_t wait_us)
+{
+    char reason[200];
+    snprintf(reason, sizeof reason,
+             "waiting %lld ms for the clock to pass the timestamps that the previous run reserved: "
+             "it did not stop cleanly, and catalog/timestamp is missing or outdated",
+             (long long)(wait_us / 1000));
+    base_logf(node->log, wait_us > 1000000 ? BASE_LOG_WARN : BASE_LOG_INFO, "%s", reason);
+    if (node->report_wait)
+        node->report_wait(reason);
+}
+
 /* Continues after the timestamps of the previous run. */
 static void resume(struct node *node, struct base_timestamp_limits limits)
 {
@@ -135,10 +147,7 @@ static void resume(struct node *node, struct base_timestamp_limits limits)
     const int64_t wait_us = start.last_us > wall_us + start.wait_us ? LEASE_US : start.wait_us;
     struct timespec left = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000 * 1000)};
     if (start.wait_us > BASE_TIMESTAMP_SHORT_US)
-        base_logf(node->log, start.wait_us > 1000000 ? BASE_LOG_WARN : BASE_LOG_INFO,
-                  "waiting %lld ms for the clock to pass the timestamps that the previous run "
-                  "reserved: it did not stop cleanly, and catalog/timestamp is missing or outdated",
-                  (long long)(start.wait_us / 1000));
+        explain_wait(node, start.wait_us);
     else if (start.last_us > wall_us + 1000000)
         base_logf(node->log, BASE_LOG_WARN,
                   "write timestamps go on %lld s ahead of the clock: it was ahead when this node "

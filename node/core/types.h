@@ -18,7 +18,10 @@ struct node_config {
     const struct node_option *options;
     size_t option_count;
     struct base_log *log; /* may be NULL; must outlive the node */
-    bool temporary;       /* remove the directory at the last release (":memory:") */
+    /* Receives the reason before opening waits for more than a moment. For callers without a log;
+     * may be NULL. It must not call back into the node. */
+    void (*report_wait)(const char *reason);
+    bool temporary; /* remove the directory at the last release (":memory:") */
     /* The caller will not write: nothing in the directory is created or changed, and no write
      * permission is needed. node_prepare_write lifts this (docs/decisions/0041). */
     bool read_only;
