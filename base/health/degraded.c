@@ -57,6 +57,12 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
     [BASE_DEGRADED_UNREACHABLE] =
         {"unreachable", BASE_OK, "a member cannot connect to the node, so it takes over no ranges",
          "Check the node's certificate, broadcast_address and firewall."},
+    [BASE_DEGRADED_SECOND_CLUSTER] =
+        {"second_cluster", BASE_E_STOPPED,
+         "the node has probably formed a second cluster beside an existing one of the same name",
+         "Stop the node, move its data directory aside and start it with a live member in --seeds, "
+         "and with --replace if it was a member. If the other cluster is obsolete, stop its "
+         "nodes."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

@@ -3,15 +3,18 @@
  * Invariants:
  *  1. Only the first seed of a node's own list forms, and only when each other seed that answered
  *     lately said that it is in no cluster; those that do not answer are waited for (SILENCE_NS).
- *  2. Where lists differ and two are first in theirs, the greater host id yields as long as it
- *     hears of the other.
+ *  2. Where lists differ and two are first in theirs, the greater host id yields until the other
+ *     says that it will not form. Silence does not end this: the other may have formed.
  *  3. Before the first entry of a cluster's log is fetched its id is durable
  *     (REPLI_ACCEPTOR_FOLLOW): a node that stops in between never forms, nor joins another.
  *  4. A directory that has a schema of its own forms, but does not join: its tables would be
  *     lost.
- *  5. A node never forms if it is to replace a member, nor while a seed rejects it: both show that
- *     a cluster exists. */
+ *  5. A node never forms if it is to replace a member, while a seed rejects it, or after a member
+ *     of a cluster of its name has contacted it: each shows that a cluster exists.
+ *  6. A node without other seeds forms at once, possibly before such a contact. It then reports
+ *     `second_cluster`. */
 #include "base/clock.h"
+#include "base/health/degraded.h"
 #include "base/log.h"
 #include "replication/core/addresses.h"
 #include "replication/metadata/join_private.h"
@@ -19,15 +22,20 @@
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 
+#include <stdio.h>
+
 #define QUESTION_TIMEOUT_NS UINT64_C(1000000000)
 #define SILENCE_NS UINT64_C(5000000000)
 #define CONTACT_NS UINT64_C(30000000000) /* a replacement without seeds waits this long */
 #define YIELD_NS UINT64_C(10000000000)
+#define RIVAL_NS UINT64_C(30000000000) /* a rival that is not seen again expires */
 #define LATELY_NS UINT64_C(3000000000)
 #define INTERVAL_MIN_NS UINT64_C(50000000)
 #define INTERVAL_MAX_NS UINT64_C(1000000000)
 
 static const struct base_uuid nobody;
+
+enum { EXTRA_SEEDS = REPL_RESOLVED_SEEDS_MAX + 1 }; /* slots after the configured seeds */
 
 static struct repli_form *form_of(const struct repl *repl)
 {
@@ -118,10 +126,23 @@ int repli_seed_ask(struct repl *repl, struct repli_call *call, struct base_slice
 /* Another node in no cluster that would form one too. */
 static void meet(struct repl *repl, struct base_uuid who, const struct repli_seed_card *card)
 {
-    if (card->may_form && may_form(repl) &&
-        base_slice_equal(card->cluster_name, repl->config.cluster_name) &&
-        memcmp(who.b, repl->config.host_id.b, sizeof who.b) < 0)
-        form_of(repl)->yield_until_ns = repli_now(repl) + YIELD_NS;
+    struct repli_form *form = form_of(repl);
+    if (!may_form(repl) || repl->join->phase != REPLI_JOIN_LOOKING)
+        return;
+    if (card->may_form && base_slice_equal(card->cluster_name, repl->config.cluster_name) &&
+        memcmp(who.b, repl->config.host_id.b, sizeof who.b) < 0 &&
+        ring_address_is_valid(card->address)) {
+        form->yield_until_ns = UINT64_MAX;
+        snprintf(form->founder_address, sizeof form->founder_address, "%.*s",
+                 BASE_SLICE_ARG(card->address));
+        repli_join_enter(
+            repl, REPLI_JOIN_LOOKING,
+            "waiting for %s to form cluster \"%.*s\"; if that node is lost, restart this one",
+            form->founder_address, BASE_SLICE_ARG(repl->config.cluster_name));
+    } else if (form->yield_until_ns == UINT64_MAX &&
+               base_slice_equal(card->address, base_slice_str(form->founder_address))) {
+        form->yield_until_ns = repli_now(repl) + YIELD_NS; /* it may be joining a cluster */
+    }
 }
 
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
@@ -216,13 +237,56 @@ static bool is_searching(const struct repl *repl)
     return repl->join->phase == REPLI_JOIN_LOOKING || repl->join->phase == REPLI_JOIN_FETCHING;
 }
 
+static bool is_namesake(const struct repl *repl, const struct repli_seed_card *card)
+{
+    return !base_uuid_equal(card->cluster_id, nobody) &&
+           !repli_cluster_is_ours(repl, card->cluster_id) &&
+           base_slice_equal(card->cluster_name, repl->config.cluster_name);
+}
+
 void repli_form_contacted(struct repl *repl, const struct base_message *message,
                           const struct repli_seed_card *card)
 {
-    if (repl->config.replace.len && repl->ring->member_count == 0 && is_searching(repl) &&
-        !base_uuid_equal(card->cluster_id, nobody) &&
-        base_slice_equal(card->cluster_name, repl->config.cluster_name))
+    const size_t members = repl->ring->member_count;
+    if (members == 0 && (repl->config.replace.len || may_form(repl)) && is_searching(repl) &&
+        is_namesake(repl, card))
         found(repl, message, card);
+    /* A reply means that this node is the one that looks for its cluster. */
+    else if (!(message->flags & BASE_MESSAGE_REPLY) && (members == 1 || is_first(repl)))
+        repli_form_note_rival(repl, card);
+}
+
+/* Rivals: other clusters of the same name. */
+
+void repli_form_note_rival(struct repl *repl, const struct repli_seed_card *card)
+{
+    struct repli_form *form = form_of(repl);
+    const bool is_news = repli_now(repl) >= form->rival_until_ns;
+    if (repli_self(repl) < 0 || !is_namesake(repl, card) || !ring_address_is_valid(card->address))
+        return;
+    snprintf(form->rival_address, sizeof form->rival_address, "%.*s",
+             BASE_SLICE_ARG(card->address));
+    form->rival_until_ns = repli_now(repl) + RIVAL_NS;
+    struct base_err err;
+    if (is_news && repli_form_check_unrivalled(repl, &err) != BASE_OK)
+        base_logf(repl->ports.log, BASE_LOG_ERROR, "cluster: %s", err.text);
+}
+
+void repli_form_report(const struct repl *repl, struct base_degraded *report)
+{
+    const struct repli_form *form = form_of(repl);
+    if (repli_now(repl) < form->rival_until_ns)
+        base_degraded_add(report, BASE_DEGRADED_SECOND_CLUSTER,
+                          "%s belongs to another cluster of the same name; this node has probably "
+                          "formed a second one because it started with an empty data directory",
+                          form->rival_address);
+}
+
+int repli_form_check_unrivalled(const struct repl *repl, struct base_err *err)
+{
+    struct base_degraded report = {0};
+    repli_form_report(repl, &report);
+    return base_degraded_check_ready(&report, err);
 }
 
 /* Asking. */
@@ -310,17 +374,23 @@ static void seed_answered(struct repl *repl, struct repli_call *call, int rc,
     }
 }
 
+static void ask_seed(struct repl *repl, struct repli_seed *seed, struct base_slice address)
+{
+    if (seed->state == REPLI_SEED_SELF || seed->call.pending)
+        return;
+    seed->call.done = seed_answered;
+    (void)!repli_seed_ask(repl, &seed->call, address,
+                          QUESTION_TIMEOUT_NS); /* or in the next round */
+}
+
 static void ask_seeds(struct repl *repl)
 {
-    for (size_t i = 0; i < repli_seed_count(repl); i++) {
-        struct repli_seed *seed = &form_of(repl)->seeds[i];
-        if (seed->state == REPLI_SEED_SELF || seed->call.pending)
-            continue;
-        seed->call.done = seed_answered;
-        if (repli_seed_ask(repl, &seed->call, repli_seed_address(repl, i), QUESTION_TIMEOUT_NS) !=
-            BASE_OK)
-            return; /* the next round tries again */
-    }
+    struct repli_form *form = form_of(repl);
+    for (size_t i = 0; i < repli_seed_count(repl); i++)
+        ask_seed(repl, &form->seeds[i], repli_seed_address(repl, i));
+    if (form->founder_address[0]) /* which need not be among the seeds */
+        ask_seed(repl, &form->seeds[form->count + EXTRA_SEEDS - 1],
+                 base_slice_str(form->founder_address));
 }
 
 static void timer_fired(struct repl *repl, struct repli_timer *timer)
@@ -367,7 +437,7 @@ void repli_form_stop(struct repl *repl)
 {
     struct repli_form *form = form_of(repl);
     repli_timer_disarm(repl, &form->timer);
-    for (size_t i = 0; form->seeds && i < form->count + REPL_RESOLVED_SEEDS_MAX; i++)
+    for (size_t i = 0; form->seeds && i < form->count + EXTRA_SEEDS; i++)
         repli_call_cancel(repl, &form->seeds[i].call);
 }
 
@@ -376,7 +446,7 @@ int repli_form_open(struct repl *repl)
     struct repli_form *form = form_of(repl);
     form->count =
         repl->config.seed_count < REPLI_SEEDS_MAX ? repl->config.seed_count : REPLI_SEEDS_MAX;
-    form->seeds = calloc(form->count + REPL_RESOLVED_SEEDS_MAX, sizeof *form->seeds);
+    form->seeds = calloc(form->count + EXTRA_SEEDS, sizeof *form->seeds);
     if (!form->seeds)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < form->count; i++)

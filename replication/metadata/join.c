@@ -665,8 +665,23 @@ static void catch_up(struct repl *repl)
  * have moved. It joins again after that. */
 static void await_removal(struct repl *repl)
 {
+    if (repl->join->phase != REPLI_JOIN_COPYING)
+        repli_join_enter(
+            repl, REPLI_JOIN_COPYING,
+            "joining cluster \"%.*s\": waiting until this node's cancelled join is undone",
+            BASE_SLICE_ARG(repl->ring->cluster_name));
+    repl->join->is_bootstrapping = true;
     ask_for_news(repl);
     repli_join_step_after(repl, RETRY_NS);
+}
+
+/* Returns true if this process has seen the node as a full member. A node that starts while the
+ * ring lists it as gone counts as a joining node: only those stay listed in that state. */
+static bool was_full_member(const struct repli_join *j)
+{
+    return j->phase == REPLI_JOIN_CHECKING || j->phase == REPLI_JOIN_MEMBER ||
+           j->phase == REPLI_JOIN_LEAVING ||
+           (j->phase == REPLI_JOIN_COPYING && !j->is_bootstrapping);
 }
 
 static void step(struct repl *repl)
@@ -686,8 +701,7 @@ static void step(struct repl *repl)
             BASE_SLICE_ARG(ring->cluster_name), BASE_SLICE_ARG(repl->config.cluster_name));
     else if (!base_uuid_equal(followed, nobody) && !base_uuid_equal(followed, ring->cluster_id))
         repli_join_refuse(repl, "the metadata log that was fetched is another cluster's");
-    else if (self >= 0 && ring->members[self].gone && j->phase == REPLI_JOIN_COPYING &&
-             j->is_bootstrapping)
+    else if (self >= 0 && ring->members[self].gone && !was_full_member(j))
         await_removal(repl);
     else if (self >= 0 && ring->members[self].state != RING_MEMBER_JOINING)
         as_member(repl, &ring->members[self]);
@@ -765,4 +779,5 @@ const struct repli_part repli_join_part = {
     .close = join_close,
     .handle = repli_seed_handle,
     .on_epoch = join_on_epoch,
+    .report_degraded = repli_form_report,
 };

@@ -48,13 +48,17 @@ struct repli_seed {
     uint64_t heard_ns; /* when it last answered */
 };
 struct repli_form {
-    struct repli_seed *seeds; /* count + REPL_RESOLVED_SEEDS_MAX, as repli_seed_address has them */
+    struct repli_seed *seeds; /* as repli_seed_address has them; the last is for founder_address */
     size_t count;             /* of configured seeds */
     struct repli_timer timer; /* the next questions */
     uint64_t began_ns;
     unsigned rounds;
     /* another first seed with a smaller host id is there: it forms, not we */
-    uint64_t yield_until_ns;
+    uint64_t yield_until_ns;                        /* UINT64_MAX while that node intends to form */
+    char founder_address[RING_ADDRESS_LEN_MAX + 1]; /* of that node, or empty */
+    /* A member of another cluster of the same name, and until when it counts (0: none was met). */
+    char rival_address[RING_ADDRESS_LEN_MAX + 1];
+    uint64_t rival_until_ns;
     struct base_uuid cluster_id; /* found; zero: not yet */
     struct repli_peer peer;      /* where */
     uint8_t peer_address[RING_ADDRESS_LEN_MAX + 1];
@@ -99,10 +103,16 @@ void repli_form_stop(struct repl *repl);
 void repli_form_close(struct repl *repl);
 void repli_seed_handle(struct repl *repl, struct repl_inbound *in);
 struct repli_seed_card repli_seed_card_own(const struct repl *repl);
-/* A member of some cluster has contacted this node. A replacement without a usable seed follows
- * it. */
+/* Handles a member of another cluster that looks for its own cluster here. A node that would form a
+ * cluster or is to replace a member follows it. A node that may have formed one notes a rival. */
 void repli_form_contacted(struct repl *repl, const struct base_message *message,
                           const struct repli_seed_card *card);
+/* Notes a rival if `card` is of another cluster with the name of this node's. */
+void repli_form_note_rival(struct repl *repl, const struct repli_seed_card *card);
+/* Reports `second_cluster` while a rival has been noted recently. */
+void repli_form_report(const struct repl *repl, struct base_degraded *report);
+/* Returns an error with the cause and remedy of `second_cluster` while that state holds. */
+BASE_MUST int repli_form_check_unrivalled(const struct repl *repl, struct base_err *err);
 /* Returns true if this node is a member and is not suspected of being a copy of a running one. */
 bool repli_join_owns_host_id(const struct repl *repl);
 void repli_join_watch(struct repl *repl); /* watch.c. New snapshots: is somebody joining? */

@@ -9,7 +9,8 @@
  *  1. A route is learned only for a member that is down, so a copy of a running node's directory
  *     cannot divert that node's traffic.
  *  2. A member's own statement replaces any route. Hearsay must be of a later generation.
- *  3. Nothing is sent while all members are up. */
+ *  3. Nothing is sent while all members are up, except that a cluster's only member keeps asking
+ *     its seeds whether they have formed another cluster. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/core/addresses.h"
@@ -52,11 +53,22 @@ bool repl_needs_seeds(const struct repl *repl)
     return repl->ring->member_count == 0;
 }
 
+static bool is_alone_with_seeds(const struct repl *repl)
+{
+    if (repl->ring->member_count != 1 || repli_self(repl) < 0)
+        return false;
+    for (size_t i = 0; i < repli_seed_count(repl); i++)
+        if (!base_slice_equal(repli_seed_address(repl, i), repl->own_address))
+            return true;
+    return false;
+}
+
 static void schedule_round(struct repl *repl)
 {
     struct repli_locator *l = repl->locator;
     uint64_t interval = repl->config.gossip_interval_ns;
-    if (!repl->started || repl->closing || repl->ring->member_count < 2)
+    if (!repl->started || repl->closing ||
+        (repl->ring->member_count < 2 && !is_alone_with_seeds(repl)))
         return;
     uint64_t due =
         repli_now(repl) + (l->quick_rounds
@@ -209,6 +221,29 @@ static void run_round(struct repl *repl, const struct base_buf *body)
     }
 }
 
+static void seed_responded(struct repl *repl, struct repli_call *call, int rc,
+                           const struct base_message *reply)
+{
+    struct repli_seed_card card;
+    (void)call;
+    if (rc == BASE_OK && repl->ring->member_count == 1 && repli_seed_card_get(reply->body, &card))
+        repli_form_note_rival(repl, &card);
+}
+
+/* Uses META_SEED, because LOCATE would make a healthy cluster's first seed report this node. */
+static void look_for_rivals(struct repl *repl)
+{
+    for (size_t i = 0; i < repli_seed_count(repl); i++) {
+        struct repli_call *call = &repl->locator->calls[i];
+        const struct base_slice address = repli_seed_address(repl, i);
+        if (call->pending || base_slice_equal(address, repl->own_address))
+            continue;
+        call->done = seed_responded;
+        if (repli_seed_ask(repl, call, address, TIMEOUT_NS) != BASE_OK)
+            return; /* the next round tries again */
+    }
+}
+
 static void round_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_locator *l = repl->locator;
@@ -218,7 +253,9 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
         return;
     l->quick_rounds -= l->quick_rounds > 0;
     base_buf_init(&body, BODY_LEN_MAX);
-    if (repl_needs_seeds(repl) && put_body(repl, &body) == BASE_OK)
+    if (is_alone_with_seeds(repl))
+        look_for_rivals(repl);
+    else if (repl_needs_seeds(repl) && put_body(repl, &body) == BASE_OK)
         run_round(repl, &body);
     base_buf_fini(&body);
     schedule_round(repl);

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/schema/guardrails.h"
 #include "replication/gossip/gossip.h"
+#include "replication/metadata/join_private.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 
@@ -204,6 +205,10 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
                             "this node cannot change the schema or the ring now (%s); use another "
                             "node, or retry when the cause is removed",
                             repli_learner_failure(repl));
+    /* Without tables, a cluster that was formed by mistake accepts no writes. */
+    if (change->kind != BASE_CHANGE_TOPOLOGY && repl->ring->member_count == 1 &&
+        repli_form_check_unrivalled(repl, err) != BASE_OK)
+        return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
     if (proposer_of(repl)->count >= PROPOSALS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED, "%d changes of schema or members wait already",
                             PROPOSALS_MAX);

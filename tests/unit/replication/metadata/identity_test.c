@@ -202,6 +202,72 @@ START_TEST(the_only_seed_is_replaced)
 }
 END_TEST
 
+/* Node 0, the only seed, is lost, and a node without data starts at its address. */
+static void start_wiped_seed(const struct base_slice *seeds, size_t seed_count)
+{
+    lw.w.on_append = NULL;
+    lw.w.on_state = NULL;
+    stop_range(0, 1);
+    move_to(0, 50);
+    move_to(3, 1);
+    NODE(3)->own_seeds = seeds;
+    NODE(3)->own_seed_count = seed_count;
+    start_range(3, 4);
+}
+
+START_TEST(a_wiped_seed_that_is_contacted_does_not_form)
+{
+    const struct base_slice seeds[] = {base_slice_str("10.0.0.1:7000"),
+                                       base_slice_str("10.0.0.99:7000")};
+    begin(3);
+    start_wiped_seed(seeds, 2);
+    log_expect_refused(3, "--replace=10.0.0.1");
+    log_world_end();
+}
+END_TEST
+
+START_TEST(a_wiped_seed_that_has_formed_is_degraded)
+{
+    begin(3);
+    start_wiped_seed(&NODE(3)->addresses, 1);
+    ck_assert(is_degraded(3, BASE_DEGRADED_SECOND_CLUSTER));
+    ck_assert(!is_degraded(1, BASE_DEGRADED_SECOND_CLUSTER));
+    struct log_change *c = log_create(3, "zoo");
+    log_run_until_done(c);
+    ck_assert_int_eq(c->change.outcome.rc, BASE_E_UNAVAILABLE);
+    create_keyspace(1, "zoo");
+    stop_range(1, 3);
+    cluster_run(&lw.w, 60 * CLUSTER_S);
+    ck_assert(!is_degraded(3, BASE_DEGRADED_SECOND_CLUSTER));
+    create_keyspace(3, "ark");
+    log_world_end();
+}
+END_TEST
+
+/* Each of two first seeds forms a cluster while the other is down. */
+START_TEST(seeds_that_formed_apart_are_degraded)
+{
+    struct cluster_options o;
+    cluster_options_init(&o);
+    o.nodes = o.seeds = 2;
+    log_world_begin(&o, false);
+    lw.w.on_append = NULL;
+    lw.w.on_state = NULL;
+    const struct base_slice reversed[] = {lw.w.seeds[1], lw.w.seeds[0]};
+    NODE(1)->own_seeds = reversed;
+    NODE(1)->own_seed_count = 2;
+    start_range(0, 1);
+    NODE(0)->apart = true;
+    start_range(1, 2);
+    ck_assert_int_eq(repl_stage(NODE(1)->repl), REPL_MEMBER);
+    NODE(0)->apart = false;
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    for (size_t i = 0; i < 2; i++)
+        ck_assert(is_degraded(i, BASE_DEGRADED_SECOND_CLUSTER));
+    log_world_end();
+}
+END_TEST
+
 static bool spare_is_joining(struct cluster_world *w, void *unused)
 {
     (void)w, (void)unused;
@@ -413,6 +479,9 @@ int main(void)
     tcase_add_test(t, the_only_seed_joined_while_the_node_was_away);
     tcase_add_test(t, a_wrong_broadcast_address_is_not_recorded);
     tcase_add_loop_test(t, the_only_seed_is_replaced, 0, 2);
+    tcase_add_test(t, a_wiped_seed_that_is_contacted_does_not_form);
+    tcase_add_test(t, a_wiped_seed_that_has_formed_is_degraded);
+    tcase_add_test(t, seeds_that_formed_apart_are_degraded);
     tcase_add_loop_test(t, an_unreachable_node_takes_no_ranges, 0, 2);
     tcase_add_loop_test(t, the_minority_of_a_fork_stops, 0, 6);
     tcase_add_test(t, a_fork_is_detected_after_an_upgrade);

@@ -108,12 +108,12 @@ START_TEST(the_first_seed_alone)
 }
 END_TEST
 
-static void create_table(size_t node)
+static void create_table_with_factor(size_t node, const char *factor)
 {
     log_run_until_even(5 * CLUSTER_S);
-    static const struct base_option options[] = {
+    const struct base_option options[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
-        {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("2")}};
+        {BASE_SLICE_LIT("replication_factor"), base_slice_str(factor)}};
     struct base_keyspace ks = {
         .name = BASE_SLICE_LIT("lab"), .replication = {options, 2}, .durable_writes = true};
     struct base_change make_ks = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
@@ -128,6 +128,11 @@ static void create_table(size_t node)
     c = log_change(node, &what);
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
+}
+
+static void create_table(size_t node)
+{
+    create_table_with_factor(node, "2");
 }
 
 static void write_done(struct repl_write *write)
@@ -263,6 +268,72 @@ START_TEST(a_dead_joiner_is_taken_out)
     ck_assert(cluster_run_until(&lw.w, nothing_moves, NULL, 10 * CLUSTER_S));
     expect_one_cluster(3);
     ck_assert(has_rows(2));
+    log_world_end();
+}
+END_TEST
+
+static bool join_is_cancelled(struct cluster_world *w, void *ctx)
+{
+    (void)ctx;
+    const struct ring_state *ring = repl_ring(w->nodes[2].repl);
+    const int member = ring_member_find(ring, w->nodes[2].host_id);
+    return member >= 0 && ring->members[member].gone;
+}
+
+/* Blocks one pending range of three replicas: stops the owner that is to be displaced, and one of
+ * those that stay. Node 0 keeps running. */
+static void stop_owners_of_one_move(void)
+{
+    const struct ring_state *ring = repl_ring(lw.w.nodes[0].repl);
+    const int spared = ring_member_find(ring, lw.w.nodes[0].host_id);
+    const struct ring_move *move = ring->moves[0].moves;
+    while (ring_set_has(&move->from, spared))
+        ck_assert(++move < ring->moves[0].moves + ring->moves[0].count);
+    for (size_t i = 1; i < lw.w.node_count; i++) {
+        const int member = ring_member_find(ring, lw.w.nodes[i].host_id);
+        if (member == move->from.members[1] || member == move->from.members[2])
+            cluster_node_kill(&lw.w.nodes[i], false);
+    }
+}
+
+/* The node restarts after it has recorded that its join is cancelled, while the ring lists it. */
+START_TEST(a_cancelled_join_is_repeated_after_a_restart)
+{
+    struct cluster_options o = options(7, 1);
+    struct base_buf bytes;
+    log_world_begin(&o, false);
+    for (size_t i = 0; i < 7; i++) {
+        if (i != 2)
+            log_start(i);
+        log_run_until_all_serve(5 * CLUSTER_S);
+    }
+    create_table_with_factor(0, "3");
+    log_run_until_even(5 * CLUSTER_S);
+    put_rows(0);
+    log_start(2);
+    ck_assert(cluster_run_until(&lw.w, somebody_joins, NULL, 10 * CLUSTER_S));
+    stop_owners_of_one_move();
+    cluster_run(&lw.w, 20 * CLUSTER_S);
+    ck_assert_int_eq(repl_stage(lw.w.nodes[2].repl), REPL_JOINING);
+    base_buf_init(&bytes, 1 << 20);
+    struct ring_change leave = {.kind = RING_CHANGE_LEAVE, .host_id = lw.w.nodes[2].host_id};
+    ck_assert_int_eq(ring_change_encode(&leave, &bytes), BASE_OK);
+    log_change(0, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
+                                        .expected_epoch = log_epoch(0),
+                                        .topology = base_buf_view(&bytes)});
+    ck_assert(cluster_run_until(&lw.w, join_is_cancelled, NULL, 10 * CLUSTER_S));
+    cluster_node_kill(&lw.w.nodes[2], false);
+    log_start(2);
+    ck_assert(join_is_cancelled(&lw.w, NULL));
+    ck_assert_int_ne(repl_stage(lw.w.nodes[2].repl), REPL_MEMBER);
+    for (size_t i = 0; i < 7; i++)
+        if (!cluster_node_is_up(&lw.w.nodes[i]))
+            log_start(i);
+    log_run_until_all_serve(60 * CLUSTER_S);
+    ck_assert(cluster_run_until(&lw.w, nothing_moves, NULL, 10 * CLUSTER_S));
+    expect_one_cluster(7);
+    ck_assert(has_rows(2));
+    base_buf_fini(&bytes);
     log_world_end();
 }
 END_TEST
@@ -440,7 +511,8 @@ END_TEST
 /* Lists in another order: two are the first of theirs. */
 START_TEST(two_first_seeds_form_one_cluster)
 {
-    for (uint64_t seed = 1; seed <= 50; seed++) {
+    for (uint64_t run = 0; run <= 50; run++) {
+        const uint64_t seed = run ? run : 448; /* which once formed two clusters */
         struct cluster_options o = options(2, 2);
         o.seed = seed;
         o.loss_permille = seed % 2 ? 0 : 200;
@@ -456,6 +528,31 @@ START_TEST(two_first_seeds_form_one_cluster)
         expect_one_cluster(2);
         log_world_end();
     }
+}
+END_TEST
+
+/* The node with the greater host ID has yielded, and then hears nothing for a minute. */
+START_TEST(a_first_seed_that_yielded_does_not_form)
+{
+    struct cluster_options o = options(3, 3);
+    log_world_begin(&o, false);
+    const size_t first = memcmp(&lw.w.nodes[0].host_id, &lw.w.nodes[1].host_id, 16) > 0;
+    struct cluster_node *founder = &lw.w.nodes[first], *other = &lw.w.nodes[!first];
+    /* Node 2 never starts. Only the founder has the other node among its seeds. */
+    struct base_slice seeds[3] = {founder->addresses, other->addresses, lw.w.nodes[2].addresses};
+    founder->own_seeds = seeds;
+    founder->own_seed_count = 2;
+    other->own_seeds = seeds + 1;
+    other->own_seed_count = 2;
+    founder->unreachable = true;
+    log_start(other->index);
+    log_start(founder->index);
+    cluster_run(&lw.w, 60 * CLUSTER_S);
+    ck_assert_uint_eq(log_epoch(other->index), 0);
+    founder->unreachable = false;
+    log_run_until_all_serve(30 * CLUSTER_S);
+    expect_one_cluster(2);
+    log_world_end();
 }
 END_TEST
 
@@ -624,6 +721,7 @@ int main(void)
     tcase_add_test(t, a_schema_is_no_hindrance);
     tcase_add_test(t, who_joins_gets_the_rows);
     tcase_add_test(t, a_dead_joiner_is_taken_out);
+    tcase_add_test(t, a_cancelled_join_is_repeated_after_a_restart);
     tcase_add_test(t, a_joiner_that_dies_at_any_moment);
     tcase_add_test(t, a_dead_member_is_removed);
     tcase_add_test(t, voters_that_stay_dead_are_replaced);
@@ -634,6 +732,7 @@ int main(void)
     tcase_add_test(t, a_copy_of_a_lone_node_is_refused);
     tcase_add_test(t, a_copy_of_a_lone_node_that_moved_is_refused);
     tcase_add_test(t, two_first_seeds_form_one_cluster);
+    tcase_add_test(t, a_first_seed_that_yielded_does_not_form);
     tcase_add_test(t, a_guest_coordinates);
     tcase_add_test(t, an_idle_guest_hears_who_is_back);
     suite_add_tcase(s, t);
