@@ -276,6 +276,19 @@ static int create_for_directory_owner(struct node *node, struct base_err *err)
     return rc == BASE_OK ? base_fs_sync_dir(node->fs, node->dir, err) : rc;
 }
 
+/* Resumes the unfinished builds of materialized views, and logs the failures. */
+static void build_views(struct node *node)
+{
+    struct base_schema *schema = node_schema(node);
+    for (size_t i = 0; i < schema->table_count; i++) {
+        const struct base_table *table = schema->tables_by_id[i];
+        struct base_err err = {0};
+        if (table->view && nodei_build_view(node, table->id, &err) != BASE_OK)
+            base_logf(node->log, BASE_LOG_ERROR, "%s", err.text);
+    }
+    base_schema_release(schema);
+}
+
 /* The directory is ours: its lock is held. */
 static int own(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
@@ -315,9 +328,8 @@ static int own(struct node *node, const struct nodei_daemon *daemon, struct base
     node->backend = node->settings.listens ? &nodei_backend_cluster : &nodei_backend_store;
     atomic_store(&node->elsewhere, NULL);
     nodei_share_let_in(node);
-    if (!node->settings.listens && nodei_build_views(node, err) != BASE_OK)
-        base_logf(node->log, BASE_LOG_ERROR, "%s; it is tried again at the next start", err->text);
-    base_err_clear(err);
+    if (!node->settings.listens)
+        build_views(node);
     return BASE_OK;
 }
 

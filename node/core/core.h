@@ -234,6 +234,7 @@ struct node {
      * Who needs several takes them in their order */
     pthread_mutex_t condition_mutexes[NODEI_CONDITION_LOCKS];
     pthread_mutex_t views_mutex; /* alone: of writes to tables with views; likewise */
+    pthread_mutex_t build_mutex; /* standalone: held while a materialized view is built */
     _Atomic bool transactional;  /* a table of `schema` is: else nobody looks for one */
     pthread_mutex_t sessions_mutex;
     struct node_session *sessions;
@@ -251,7 +252,6 @@ struct node {
     atomic_bool is_reader;   /* the node does not become the owner before node_enable_writes */
     atomic_bool reads_files; /* it has no owner to ask, and reads through a secondary instance */
     bool is_secondary;       /* this is such an instance: its catalog and store are read-only */
-    bool has_unbuilt_views;  /* in a secondary instance: a materialized view is incomplete */
     /* Written while the store changes hands, over I/O; read by who uses it outside of a session. */
     pthread_rwlock_t owner_lock;
 };
@@ -312,7 +312,8 @@ struct nodei_table_ref {
     struct base_uuid id;
     uint64_t epoch; /* 0: nothing remembered */
     struct lsm_table *table;
-    bool durable; /* the keyspace's durable_writes */
+    bool durable;  /* the keyspace's durable_writes */
+    bool is_built; /* the table is a materialized view that is known to be complete */
 };
 #define NODEI_TABLE_REFS 8
 
@@ -413,6 +414,8 @@ void nodei_leave(struct node_session *session);
 /* The table's place in the store. Inside only. NOTFOUND when it was dropped. */
 BASE_MUST int nodei_table_find(struct node_session *session, const struct base_table *table,
                                struct nodei_table_ref *out, struct base_err *err);
+/* Sets is_built in the session's cached reference to the view, if it has one. Inside only. */
+void nodei_table_mark_built(struct node_session *session, const struct base_table *view);
 /* After publishing `epoch`: wait until no session is inside that came in before it. */
 void nodei_wait_for_sessions(struct node *node, uint64_t epoch);
 /* The store is closed, and nobody is inside: what sessions remember of its tables is void. */

@@ -22,6 +22,7 @@ void nodei_init_locks(struct node *node)
     pthread_mutex_init(&node->schema_mutex, NULL);
     pthread_mutex_init(&node->sessions_mutex, NULL);
     pthread_mutex_init(&node->views_mutex, NULL);
+    pthread_mutex_init(&node->build_mutex, NULL);
     for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
         pthread_mutex_init(&node->condition_mutexes[i], NULL);
 }
@@ -33,6 +34,7 @@ void nodei_destroy_locks(struct node *node)
     pthread_mutex_destroy(&node->schema_mutex);
     pthread_mutex_destroy(&node->sessions_mutex);
     pthread_mutex_destroy(&node->views_mutex);
+    pthread_mutex_destroy(&node->build_mutex);
     for (size_t i = 0; i < NODEI_CONDITION_LOCKS; i++)
         pthread_mutex_destroy(&node->condition_mutexes[i]);
 }

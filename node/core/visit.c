@@ -63,8 +63,10 @@ static int find_slow(struct node_session *session, const struct base_table *tabl
         current ? base_schema_keyspace(schema, current->keyspace) : NULL;
     struct lsm_table *stored = current ? lsm_table_find(node->store, table->id) : NULL;
     if (stored && keyspace)
-        *out = (struct nodei_table_ref){table->id, epoch, stored,
-                                        keyspace->durable_writes && !node->temporary};
+        *out = (struct nodei_table_ref){.id = table->id,
+                                        .epoch = epoch,
+                                        .table = stored,
+                                        .durable = keyspace->durable_writes && !node->temporary};
     base_schema_release(schema);
     if (!stored || !keyspace)
         return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s was dropped",
@@ -72,12 +74,25 @@ static int find_slow(struct node_session *session, const struct base_table *tabl
     return BASE_OK;
 }
 
+static struct nodei_table_ref *get_slot(struct node_session *session,
+                                        const struct base_table *table)
+{
+    return &session->refs[table->id.b[0] % NODEI_TABLE_REFS];
+}
+
+void nodei_table_mark_built(struct node_session *session, const struct base_table *view)
+{
+    struct nodei_table_ref *ref = get_slot(session, view);
+    if (base_uuid_equal(ref->id, view->id))
+        ref->is_built = true;
+}
+
 int nodei_table_find(struct node_session *session, const struct base_table *table,
                      struct nodei_table_ref *out, struct base_err *err)
 {
     BASE_ASSERT(atomic_load_explicit(&session->inside, memory_order_relaxed) != 0);
     uint64_t epoch = atomic_load(&session->node->schema_epoch);
-    struct nodei_table_ref *ref = &session->refs[table->id.b[0] % NODEI_TABLE_REFS];
+    struct nodei_table_ref *ref = get_slot(session, table);
     if (BASE_LIKELY(ref->epoch == epoch && base_uuid_equal(ref->id, table->id))) {
         *out = *ref;
         return BASE_OK;

@@ -37,9 +37,7 @@ static int wait_ready(struct node *node, const struct node_session *session, str
     return BASE_OK;
 }
 
-/* Into the store, if it is still ours. CLOSED: the session's node has another backend now, and who
- * asked asks that. */
-static int enter(struct node_session *session, struct base_err *err)
+int nodei_store_enter(struct node_session *session, struct base_err *err)
 {
     nodei_enter(session);
     if (BASE_LIKELY(session->node->backend == &nodei_backend_store))
@@ -102,7 +100,7 @@ static int look_up(struct node_session *session, const struct base_table *table,
 {
     struct nodei_table_ref ref;
     *durable = false;
-    int rc = enter(session, err);
+    int rc = nodei_store_enter(session, err);
     if (rc != BASE_OK)
         return rc;
     rc = nodei_table_find(session, table, &ref, err);
@@ -121,7 +119,7 @@ static int write_group(struct node_session *session, const struct base_write *wh
     enum lsm_durability durability = durable ? LSM_DURABLE_LOG : LSM_DURABLE_MEMORY;
     for (;;) {
         uint64_t slice = left < WAIT_SLICE_NS ? left : WAIT_SLICE_NS;
-        int rc = enter(session, err);
+        int rc = nodei_store_enter(session, err);
         if (rc != BASE_OK)
             return rc;
         if (BASE_UNLIKELY(atomic_load_explicit(&node->view_count, memory_order_relaxed)) &&
@@ -273,7 +271,7 @@ static int read_counted(struct counting *c, const struct base_table *table,
     struct nodei_table_ref ref;
     int rc = c->made ? lsm_overlay_read(c->made, cmd, &made, c->err) : BASE_OK;
     if (rc == BASE_OK)
-        rc = enter(c->session, c->err);
+        rc = nodei_store_enter(c->session, c->err);
     if (rc == BASE_OK) {
         rc = nodei_table_find(c->session, table, &ref, c->err);
         if (rc == BASE_OK) {
@@ -435,6 +433,28 @@ static int write_now(struct node_session *session, const struct base_table *tabl
 
 /* Reads. */
 
+/* Completes a materialized view before it is read. The session remembers a success. */
+static int require_built(struct node_session *session, const struct base_table *view,
+                         struct base_err *err)
+{
+    struct nodei_table_ref ref;
+    int rc = nodei_store_enter(session, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = nodei_table_find(session, view, &ref, err);
+    nodei_leave(session);
+    if (rc != BASE_OK || ref.is_built)
+        return rc;
+    rc = nodei_build_view(session->node, view->id, err);
+    if (rc == BASE_OK)
+        rc = nodei_store_enter(session, err);
+    if (rc == BASE_OK) {
+        nodei_table_mark_built(session, view);
+        nodei_leave(session);
+    }
+    return rc;
+}
+
 /* With `own` (may be NULL) merged in, which it takes over. */
 static int open_now(struct node_session *session, const struct base_table *table,
                     const struct base_read *cmd, struct base_source *own,
@@ -442,7 +462,9 @@ static int open_now(struct node_session *session, const struct base_table *table
 {
     struct base_source *reuse = stream->source;
     struct nodei_table_ref ref;
-    int rc = enter(session, err);
+    int rc = BASE_UNLIKELY(table->view != NULL) ? require_built(session, table, err) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = nodei_store_enter(session, err);
     if (rc != BASE_OK) {
         if (own)
             own->ops->close(own);
@@ -607,7 +629,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
     }
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK && change->kind == BASE_CHANGE_TABLE_CREATE && change->table_new->view)
-        rc = nodei_build_views(node, err);
+        rc = nodei_build_view(node, change->table_new->id, err);
     return rc;
 }
 

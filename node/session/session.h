@@ -62,14 +62,20 @@ bool nodei_write_counts(const struct node_session *session, const struct base_ta
 BASE_MUST int nodei_cluster_wait(struct node *node, const struct node_session *session,
                                  struct base_err *err);
 
+/* Calls nodei_enter if this process still owns the store. Otherwise returns CLOSED, and the request
+ * is repeated with the node's new backend. */
+BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *err);
 /* Alone: one group into the store, which has all that its views need. */
 BASE_MUST int nodei_store_write(struct node_session *session, struct base_slice mutations,
                                 size_t mutation_count, bool durable, struct base_err *err);
 /* The same for writes that may change materialized views: with that. */
 BASE_MUST int nodei_write_with_views(struct node_session *session, const struct base_write *what,
                                      bool durable, struct base_err *err);
-/* Alone: build those that are not. */
-BASE_MUST int nodei_build_views(struct node *node, struct base_err *err);
+/* Returns OK once the materialized view of a standalone store is complete. An unfinished build is
+ * resumed on the caller's thread, which must be outside the store; a build in another thread is
+ * awaited. Otherwise returns the error that stopped the build, or UNAVAILABLE in a secondary
+ * instance. A view that was dropped counts as complete. */
+BASE_MUST int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err);
 /* A transaction that is carried out at once. INVALID where there are none, and within one of SQL
  * that has written. */
 BASE_MUST int nodei_transact(struct node_session *session, struct base_transaction *what,

@@ -1,6 +1,7 @@
 /* Materialized views of a node that is alone: a write and what it changes in views are one group of
- * the log; a view that is new is built before the statement that makes it returns, or, after a
- * crash, when the directory is opened.
+ * the log; a view that is new is built before the statement that makes it returns. A build that
+ * fails or is cut off by a crash is resumed when the directory is opened and before every read of
+ * the view, so a read sees a complete view or fails.
  *
  * Writes to tables with views come one after another (node->views_mutex): each finds the rows as
  * the one before it left them. */
@@ -21,10 +22,12 @@ static int open_source(struct node_session *session, const struct base_read *cmd
                        struct base_source **out, struct base_err *err)
 {
     *out = NULL;
-    nodei_enter(session);
+    int rc = nodei_store_enter(session, err);
+    if (rc != BASE_OK)
+        return rc;
     struct lsm_table *table = lsm_table_find(session->node->store, cmd->table_id);
-    int rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
-                   : base_err_set(err, BASE_E_NOTFOUND, "there is no such table here");
+    rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
+               : base_err_set(err, BASE_E_NOTFOUND, "there is no such table here");
     nodei_leave(session);
     return rc;
 }
@@ -163,38 +166,70 @@ static int finish_empty(struct node_session *session, const struct base_table *v
     return rc;
 }
 
-static int build(struct node_session *session, const struct base_schema *schema,
-                 const struct base_table *view, struct base_err *err)
+/* Waits for the writes that began before `schema` was published, which do not update its views. */
+static void wait_for_earlier_writes(struct node *node, const struct base_schema *schema)
 {
-    struct progress p = {.view_id = view->id};
-    struct base_view_scan scan = {0};
-    int64_t after, upto;
-    int rc = read_progress(session, &p, err);
-    bool more = rc == BASE_OK && repl_view_progress_next(&p.found, everything, 1, &after, &upto);
-    p.found.done = false;
-    session->write_epoch = schema->epoch;
-    while (rc == BASE_OK && more && !p.found.done)
-        rc = build_page(session, schema, view, &scan, &p, after, upto, err);
-    if (rc == BASE_E_STALE) { /* the rest was truncated, and later writes maintain the view */
-        base_err_clear(err);
-        rc = finish_empty(session, view, &p, err);
-    }
-    base_view_scan_fini(&scan);
-    repl_view_progress_fini(&p.found);
-    return rc == BASE_OK
-               ? rc
-               : base_err_wrap(err, rc, "build materialized view %.*s.%.*s",
-                               BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
+    nodei_wait_for_sessions(node, schema->epoch);
+    pthread_mutex_lock(&node->views_mutex);
+    pthread_mutex_unlock(&node->views_mutex);
 }
 
-int nodei_build_views(struct node *node, struct base_err *err)
+/* Builds the part of the view that is not recorded as built. The caller holds build_mutex. */
+static int build(struct node_session *session, const struct base_schema *schema,
+                 const struct base_table *view, struct progress *p, struct base_err *err)
+{
+    struct base_view_scan scan = {0};
+    int64_t after, upto;
+    int rc = read_progress(session, p, err);
+    if (rc != BASE_OK || !repl_view_progress_next(&p->found, everything, 1, &after, &upto))
+        return rc;
+    wait_for_earlier_writes(session->node, schema);
+    p->found.done = false;
+    session->write_epoch = schema->epoch;
+    while (rc == BASE_OK && !p->found.done)
+        rc = build_page(session, schema, view, &scan, p, after, upto, err);
+    if (rc == BASE_E_STALE) { /* the rest was truncated, and later writes maintain the view */
+        base_err_clear(err);
+        rc = finish_empty(session, view, p, err);
+    }
+    base_view_scan_fini(&scan);
+    return rc;
+}
+
+/* Takes build_mutex only for an incomplete view, so that a build delays no reads of other views. */
+static int build_if_incomplete(struct node_session *session, const struct base_schema *schema,
+                               const struct base_table *view, struct base_err *err)
+{
+    struct node *node = session->node;
+    struct progress p = {.view_id = view->id};
+    int64_t after, upto;
+    int rc = read_progress(session, &p, err);
+    if (rc == BASE_OK && repl_view_progress_next(&p.found, everything, 1, &after, &upto)) {
+        pthread_mutex_lock(&node->build_mutex);
+        rc = node->is_secondary
+                 ? base_err_set(err, BASE_E_UNAVAILABLE,
+                                "a reader cannot build it; retry after a process with write "
+                                "permission has opened the store")
+                 : build(session, schema, view, &p, err);
+        pthread_mutex_unlock(&node->build_mutex);
+    }
+    repl_view_progress_fini(&p.found);
+    return rc;
+}
+
+int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err)
 {
     struct base_schema *schema = node_schema(node);
+    const struct base_table *view = base_schema_table_by_id(schema, view_id);
     struct node_session *session = NULL;
-    int rc = schema->view_count ? nodei_session_internal(node, &session, err) : BASE_OK;
-    for (size_t i = 0; session && rc == BASE_OK && i < schema->table_count; i++)
-        if (schema->tables_by_id[i]->view)
-            rc = build(session, schema, schema->tables_by_id[i], err);
+    int rc = view ? nodei_session_internal(node, &session, err) : BASE_OK;
+    if (session)
+        rc = build_if_incomplete(session, schema, view, err);
+    if (rc != BASE_OK)
+        base_err_wrap(err, rc,
+                      "materialized view %.*s.%.*s exists but is not completely built; reads of it "
+                      "resume the build and fail while the cause lasts",
+                      BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
     nodei_session_internal_free(session);
     base_schema_release(schema);
     return rc;

@@ -146,10 +146,6 @@ static int answer_page(struct nodei_answerer *a, struct base_reader *in, struct 
         p.table = base_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
     if (!p.table)
         rc = base_err_set(err, BASE_E_STALE, "there is no such table any more");
-    else if (p.table->view && a->node->has_unbuilt_views)
-        rc = base_err_set(err, BASE_E_UNAVAILABLE,
-                          "a materialized view is not completely built, and a reader cannot build "
-                          "it: retry after a process with write permission has opened the store");
     if (rc == BASE_OK)
         rc = nodei_check_consistency(p.consistency, false, err);
     if (rc == BASE_OK)

@@ -158,13 +158,6 @@ static int open_store(struct node *node, struct base_err *err)
     return rc;
 }
 
-/* Building a view that is incomplete fails at its first write. */
-static void check_views(struct node *node)
-{
-    struct base_err err = {0};
-    node->has_unbuilt_views = nodei_build_views(node, &err) != BASE_OK;
-}
-
 static bool has_catalog_changed(const struct nodei_secondary *s)
 {
     return cat_file_has_changed(s->catalog_file, &s->head);
@@ -212,8 +205,6 @@ static int try_load(struct nodei_secondary *s, const struct node *reader, bool *
         rc = lsm_replay(s->node->store, err);
     if (rc == BASE_OK)
         rc = nodei_schema_heal(s->node, err);
-    if (rc == BASE_OK)
-        check_views(s->node);
     const bool changed = s->head.page_size && has_catalog_changed(s);
     if (rc == BASE_OK && changed)
         rc = base_err_set(err, BASE_E_STALE, "the catalog changed");
@@ -250,11 +241,8 @@ static int refresh(struct nodei_secondary *s, const struct node *reader, struct 
     if (rc != BASE_OK)
         return rc;
     if (s->node && (s->is_idle || lsm_catch_up(s->node->store, err) == BASE_OK) &&
-        !has_catalog_changed(s)) {
-        if (s->node->has_unbuilt_views)
-            check_views(s->node);
+        !has_catalog_changed(s))
         return BASE_OK;
-    }
     unload(s);
     return load(s, reader, err);
 }
