@@ -84,6 +84,7 @@ libbase_la_SOURCES = \
 	base/type/integer.c \
 	base/type/key.c \
 	base/type/key.h \
+	base/type/key_range.h \
 	base/type/kind.h \
 	base/type/mpz_private.h \
 	base/type/number.c \

@@ -113,14 +113,14 @@ static struct lsm_sstable *find_salvage(const struct lsmi_view *view)
 }
 
 /* Records a loss, or abandons the salvage with INTERRUPTED if it may not lose anything. */
-static int record_loss(void *ctx, int64_t first, int64_t last, const struct base_err *cause,
+static int record_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
                        struct base_err *err)
 {
     struct lsm_table *table = ctx;
     struct lsmi_compact *c = &table->compact;
-    struct lsm_fence fence = {.table_id = table->id, .first = first, .last = last};
+    struct lsm_fence fence = lsmi_fence_make(table->id, *keys, 0);
     int suspect = LSMI_SUSPECT;
-    if (lsmi_fence_sstable(table, c->inputs[0], first, last, cause) != BASE_OK ||
+    if (lsmi_fence_sstable(table, c->inputs[0], fence.first, fence.last, cause) != BASE_OK ||
         lsmi_fences_add(table->store, &c->lost, fence) != BASE_OK)
         return base_err_no_memory(err, "salvage");
     if (atomic_compare_exchange_strong(&c->inputs[0]->health, &suspect, LSMI_LOSSY))

@@ -17,6 +17,20 @@
 
 /* Sets of fences. */
 
+struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct base_key_range keys,
+                                 uint64_t sstable_id)
+{
+    if (base_key_bound_get_token(&keys.first) == INT64_MIN) /* no key has that token */
+        keys.first = base_key_bound_begin_token(INT64_MIN + 1);
+    if (base_key_bound_get_token(&keys.last) == INT64_MIN)
+        keys.last = keys.first;
+    return (struct lsm_fence){.table_id = table_id,
+                              .first = base_key_bound_get_token(&keys.first),
+                              .last = base_key_bound_get_token(&keys.last),
+                              .sstable_id = sstable_id,
+                              .keys = keys};
+}
+
 /* Returns the number of tokens between two fences; 0 if they touch or overlap. */
 static uint64_t measure_gap(const struct lsm_fence *a, const struct lsm_fence *b)
 {
@@ -31,6 +45,7 @@ static void absorb_fence(struct lsmi_fences *fences, size_t i, struct lsm_fence 
     const struct lsm_fence *other = &fences->items[i];
     fence->first = other->first < fence->first ? other->first : fence->first;
     fence->last = other->last > fence->last ? other->last : fence->last;
+    base_key_range_extend(&fence->keys, &other->keys);
     fences->items[i] = fences->items[--fences->count];
 }
 
@@ -40,13 +55,11 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
                                 sizeof *fences->items);
     if (rc != BASE_OK)
         return rc;
-    fence.first += fence.first == INT64_MIN; /* no key has that token */
-    fence.last += fence.last == INT64_MIN;
     size_t siblings = 0;
     for (size_t i = fences->count; i-- > 0;) {
         if (fences->items[i].sstable_id != fence.sstable_id)
             continue;
-        if (measure_gap(&fences->items[i], &fence) == 0)
+        if (base_key_range_touches(&fences->items[i].keys, &fence.keys))
             absorb_fence(fences, i, &fence);
         else
             siblings++;
@@ -59,6 +72,7 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
                                             measure_gap(&fences->items[nearest], &fence)))
                 nearest = i;
         absorb_fence(fences, nearest, &fence);
+        return lsmi_fences_add(store, fences, fence); /* It may now cover others of its token. */
     }
     fence.id = atomic_fetch_add(&store->last_fence_id, 1) + 1;
     fences->items[fences->count++] = fence;
@@ -200,7 +214,8 @@ static bool is_covered(const struct lsmi_fences *fences, const struct lsm_fence 
 static int add_pending(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
                        int64_t last, const struct base_err *cause)
 {
-    struct lsm_fence fence = {0, table->id, first, last, sst->info.id};
+    struct lsm_fence fence =
+        lsmi_fence_make(table->id, base_key_range_from_tokens(first, last), sst->info.id);
     int sound = LSMI_SOUND, rc = BASE_OK;
     pthread_mutex_lock(&table->lock);
     bool is_live = find_sstable(table->view, fence.sstable_id) == sst;
@@ -262,12 +277,18 @@ struct probe {
     struct lsm_sstable *sst;
 };
 
-static int fence_probed(void *ctx, int64_t first, int64_t last, const struct base_err *cause,
-                        struct base_err *err)
+static int fence_probed(struct probe *probe, int64_t first, int64_t last,
+                        const struct base_err *cause, struct base_err *err)
 {
-    struct probe *probe = ctx;
     int rc = add_pending(probe->table, probe->sst, first, last, cause);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "fence");
+}
+
+static int fence_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
+                      struct base_err *err)
+{
+    return fence_probed(ctx, base_key_bound_get_token(&keys->first),
+                        base_key_bound_get_token(&keys->last), cause, err);
 }
 
 /* Reads the blocks of a recorded pending fence again, since the file may have been restored. */
@@ -279,7 +300,7 @@ static int probe_fence(struct lsm_table *table, const struct lsm_fence *fence, s
     table->fences_unsaved = true;
     if (!probe.sst)
         return BASE_OK;
-    int rc = lsmi_walk_init(&walk, probe.sst, (struct lsmi_loss_sink){fence_probed, &probe}, err);
+    int rc = lsmi_walk_init(&walk, probe.sst, (struct lsmi_loss_sink){fence_loss, &probe}, err);
     walk.first = fence->first;
     walk.last = fence->last;
     while (rc == BASE_OK && (rc = lsmi_walk_next(&walk, &block, err)) == BASE_OK && block)
@@ -331,16 +352,17 @@ int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged
     return rc;
 }
 
-/* Commits `salvaged` as the table's fences, and marks the range of `cleared` (may be NULL) as
+/* Commits `salvaged` as the table's fences, and marks the tokens of `cleared` (may be NULL) as
  * unrepaired. Under manifest_lock. */
 static int commit_fences(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                         const struct lsm_fence *cleared, struct base_err *err)
+                         const struct base_key_range *cleared, struct base_err *err)
 {
     struct base_buf edit;
     base_buf_init(&edit, (size_t)1 << 28);
     int rc = lsmi_fences_edit(table, salvaged, &edit);
     if (rc == BASE_OK && cleared)
-        rc = lsmi_repaired_cut(table, cleared->first, cleared->last, &edit);
+        rc = lsmi_repaired_cut(table, base_key_bound_get_token(&cleared->first),
+                               base_key_bound_get_token(&cleared->last), &edit);
     if (rc != BASE_OK)
         base_err_no_memory(err, "fence");
     else if (edit.len)
@@ -457,7 +479,8 @@ int lsm_fence_raise(struct lsm_store *store, struct base_uuid table_id, int64_t 
         return rc;
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&table->lock);
-    rc = lsmi_fences_add(store, &table->salvaged, (struct lsm_fence){0, table_id, first, last, 0});
+    rc = lsmi_fences_add(store, &table->salvaged,
+                         lsmi_fence_make(table_id, base_key_range_from_tokens(first, last), 0));
     table->fences_unsaved = true;
     publish_fences(table);
     pthread_mutex_unlock(&table->lock);
@@ -478,8 +501,31 @@ static size_t find_id(const struct lsmi_fences *fences, uint64_t id)
     return i;
 }
 
+/* Replaces item `at` by what it covers outside `cleared`, which lies within it. */
+static int cut_fence(struct lsm_table *table, struct lsmi_fences *fences, size_t at,
+                     const struct base_key_range *cleared, struct base_err *err)
+{
+    const struct base_key_range all = fences->items[at].keys;
+    struct base_key_range rest[2];
+    size_t count = 0;
+    if (base_key_bound_compare(&all.first, &cleared->first) < 0)
+        rest[count++] =
+            (struct base_key_range){all.first, base_key_bound_decrement(&cleared->first)};
+    if (base_key_bound_compare(&cleared->last, &all.last) < 0)
+        rest[count++] = (struct base_key_range){base_key_bound_increment(&cleared->last), all.last};
+    fences->items[at] = fences->items[--fences->count];
+    if (fences->count + count > LSM_FENCES_MAX)
+        return base_err_set(err, BASE_E_LIMIT, "the table has too many fences to split one");
+    for (size_t i = 0; i < count; i++)
+        if (lsmi_fences_add(table->store, fences, lsmi_fence_make(table->id, rest[i], 0)) !=
+            BASE_OK)
+            return base_err_no_memory(err, NULL);
+    return BASE_OK;
+}
+
 /* Under manifest_lock. */
-static int clear_fence(struct lsm_table *table, uint64_t id, struct base_err *err)
+static int clear_fence(struct lsm_table *table, uint64_t id, const struct base_key_range *keys,
+                       struct base_err *err)
 {
     struct lsmi_fences next;
     size_t at = find_id(&table->salvaged, id);
@@ -492,8 +538,11 @@ static int clear_fence(struct lsm_table *table, uint64_t id, struct base_err *er
     }
     if (lsmi_fences_unite(table, &(struct lsmi_fences){0}, &next) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    next.items[at] = next.items[--next.count];
-    int rc = commit_fences(table, &next, &table->salvaged.items[at], err);
+    if (!keys)
+        keys = &table->salvaged.items[at].keys;
+    int rc = cut_fence(table, &next, at, keys, err);
+    if (rc == BASE_OK)
+        rc = commit_fences(table, &next, keys, err);
     if (rc == BASE_OK) {
         lsmi_marks_publish(table);
         pthread_mutex_lock(&table->lock);
@@ -505,7 +554,7 @@ static int clear_fence(struct lsm_table *table, uint64_t id, struct base_err *er
 }
 
 int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t id,
-                    struct base_err *err)
+                    const struct base_key_range *keys, struct base_err *err)
 {
     struct lsm_table *table;
     int rc = lsmi_table_acquire_writable(store, table_id, "clear a fence", &table, err);
@@ -514,7 +563,7 @@ int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t
     rc = lsm_flush(store, table, NULL, err); /* a sync would miss the writes that are in no log */
     if (rc == BASE_OK) {
         pthread_mutex_lock(&store->manifest_lock);
-        rc = clear_fence(table, id, err);
+        rc = clear_fence(table, id, keys, err);
         pthread_mutex_unlock(&store->manifest_lock);
     }
     lsmi_table_release(table);

@@ -1,17 +1,18 @@
-/* Fences: token ranges of a table in which this store may have lost data (decision 46).
+/* Fences: key ranges of a table in which this store may have lost data (decision 46). The keys let
+ * replicas compare what they have lost. Everything else treats their tokens as fenced entirely.
  *
  * Reads, compactions, index builds, exports, the background scrubber and lsm_verify all detect
  * unreadable blocks (a bad checksum, a short file, EIO). A missing or unreadable SSTable is
  * detected when its table is opened. A fence then goes through these states:
  *
  *  1. Pending. The corrupt file is still part of the table and is left unchanged. The fence covers
- *     the keys of the unreadable block, or the whole file if its index cannot be read. It holds in
+ *     the tokens of the unreadable block, or the whole file if its index is unreadable. It holds in
  *     memory at once and is recorded in the manifest in the background. The store tries once to
  *     rewrite the file without loss (the fault may be in its index or footer, or transient); if
  *     that succeeds, the fence disappears.
  *  2. Salvaged. After lsm_fences_salvage, the file is replaced by a copy of its readable blocks.
  *     The same manifest edit replaces its pending fences by fences, with new ids, that cover
- *     exactly the blocks that were lost. The store never takes this step by itself, because it may
+ *     the keys that were lost. The store never takes this step by itself, because it may
  *     hold the only copy of the data.
  *  3. Cleared, by lsm_fence_clear once the caller has written the range again from other replicas,
  *     or by lsm_scrub, which accepts the loss. Truncating or dropping a table clears its fences.
@@ -25,6 +26,7 @@
 #ifndef LSM_FENCE_H
 #define LSM_FENCE_H
 
+#include "base/type/key_range.h"
 #include "lsm/lsm.h"
 
 /* The maximum number of salvaged fences of a table, and of pending fences of an SSTable. Beyond it,
@@ -36,10 +38,11 @@ struct lsm_fence {
      * overlaps it, so an id stands for the loss that was known when it was listed. */
     uint64_t id;
     struct base_uuid table_id;
-    int64_t first, last; /* tokens, both inclusive; first > INT64_MIN, so first - 1 is valid */
+    int64_t first, last; /* the tokens of `keys`; first > INT64_MIN, so first - 1 is valid */
     /* The corrupt SSTable while the fence is pending, or 0 once it is salvaged. Salvaged fences of
-     * a table are disjoint; pending fences may overlap any others. */
+     * a table have disjoint keys, but may share a token; pending fences may overlap any others. */
     uint64_t sstable_id;
+    struct base_key_range keys;
 };
 
 /* Copies up to `max` fences of all tables to `out` and returns how many exist, which may be more.
@@ -67,12 +70,14 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id);
 BASE_MUST int lsm_fence_raise(struct lsm_store *store, struct base_uuid table_id, int64_t first,
                               int64_t last, struct base_err *err);
 
-/* Makes all earlier writes to the table durable, then durably removes the salvaged fence `id` and
- * marks its range as unrepaired. Returns NOTFOUND if the table or the id no longer exists: list the
- * fences again, and fetch again whatever is still fenced. Returns BUSY for a pending fence. After
- * any error the fence remains. */
+/* Makes all earlier writes to the table durable, then durably removes `keys` from the salvaged
+ * fence `id` and marks their tokens as unrepaired. `keys` lies within the fence; NULL means all of
+ * it. What is left of the fence gets new ids. Returns NOTFOUND if the table or the id no longer
+ * exists: list the fences again, and fetch again whatever is still fenced. Returns BUSY for a
+ * pending fence, and LIMIT if splitting the fence would exceed LSM_FENCES_MAX. After any error the
+ * fence remains. */
 BASE_MUST int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t id,
-                              struct base_err *err);
+                              const struct base_key_range *keys, struct base_err *err);
 
 /* Like lsm_read with keep_tombstones, but also returns what is left inside salvaged fences, and
  * purges no tombstone. The result may lack any row or tombstone there, so it is only fit for

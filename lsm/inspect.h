@@ -5,6 +5,7 @@
 #ifndef LSM_INSPECT_H
 #define LSM_INSPECT_H
 
+#include "base/type/key_range.h"
 #include "lsm/core/index_key.h"
 #include "lsm/core/record.h"
 #include "lsm/core/visitors.h"
@@ -29,7 +30,7 @@ enum lsm_edit_kind {
     LSM_EDIT_DROP = 4,     /* table */
     LSM_EDIT_LOG_LOW = 5,  /* number: position */
     LSM_EDIT_NEXT_ID = 6,  /* number */
-    LSM_EDIT_FENCE = 16,   /* number: SSTable if pending, else 0; table, first, last */
+    LSM_EDIT_FENCE = 16,   /* number: SSTable if pending, else 0; table, first, last, keys */
     LSM_EDIT_UNFENCE = 17, /* table: all of its fences are removed */
     /* From here on `more` follows, and who does not know the kind may pass it over. */
     LSM_EDIT_LATER = 64,    /* of a later version */
@@ -41,6 +42,7 @@ struct lsm_edit {
     uint64_t number, file_size;
     struct base_uuid table;
     int64_t first, last; /* tokens, inclusive */
+    struct base_key_range keys;
     struct base_slice more;
 };
 /* False: damaged, or of another version. */

@@ -72,12 +72,26 @@ int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *inf
     return lsmi_edit_add(edit, &entry);
 }
 
+/* Appends the bytes of a bound that follow its token, without the `padding` at their end. */
+static int put_bound(struct base_buf *edit, const struct base_key_bound *bound, uint8_t padding)
+{
+    size_t end = BASE_KEY_BOUND_LEN;
+    while (end > sizeof(int64_t) && bound->bytes[end - 1] == padding)
+        end--;
+    return base_buf_put_bytes(edit,
+                              base_slice(bound->bytes + sizeof(int64_t), end - sizeof(int64_t)));
+}
+
 int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence)
 {
     int rc = put_tagged(edit, LSM_EDIT_FENCE, fence->sstable_id);
     if (rc == BASE_OK)
         rc = put_uuid(edit, fence->table_id);
-    return rc == BASE_OK ? put_tokens(edit, fence->first, fence->last) : rc;
+    if (rc == BASE_OK)
+        rc = put_tokens(edit, fence->first, fence->last);
+    if (rc == BASE_OK)
+        rc = put_bound(edit, &fence->keys.first, 0);
+    return rc == BASE_OK ? put_bound(edit, &fence->keys.last, UINT8_MAX) : rc;
 }
 
 int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, struct base_uuid table)
@@ -151,6 +165,26 @@ static bool get_tokens(struct base_reader *in, struct lsm_edit *out)
     return out->first <= out->last;
 }
 
+/* Reads what put_bound wrote into a bound that has its token and padding already. */
+static bool get_bound(struct base_reader *in, struct base_key_bound *bound)
+{
+    struct base_slice rest;
+    if (!base_get_bytes(in, &rest) || rest.len > BASE_KEY_BOUND_LEN - sizeof(int64_t))
+        return false;
+    if (rest.len)
+        memcpy(bound->bytes + sizeof(int64_t), rest.data, rest.len);
+    return true;
+}
+
+static bool get_fence(struct base_reader *in, struct lsm_edit *out)
+{
+    if (!get_uuid(in, &out->table) || !get_tokens(in, out) || out->first == INT64_MIN)
+        return false;
+    out->keys = base_key_range_from_tokens(out->first, out->last);
+    return get_bound(in, &out->keys.first) && get_bound(in, &out->keys.last) &&
+           base_key_bound_compare(&out->keys.first, &out->keys.last) <= 0;
+}
+
 bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
 {
     uint8_t tag;
@@ -173,7 +207,7 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     case LSM_EDIT_ADD:
         return get_uuid(edit, &out->table) && base_get_varint(edit, &out->file_size);
     case LSM_EDIT_FENCE:
-        return get_uuid(edit, &out->table) && get_tokens(edit, out);
+        return get_fence(edit, out);
     case LSM_EDIT_UNFENCE:
     case LSM_EDIT_FLUSHED:
     case LSM_EDIT_DROP:
@@ -359,7 +393,8 @@ static bool apply(struct lsmi_manifest *m, struct base_slice bytes)
             m->fences[m->fence_count++] = (struct lsm_fence){.table_id = edit.table,
                                                              .first = edit.first,
                                                              .last = edit.last,
-                                                             .sstable_id = edit.number};
+                                                             .sstable_id = edit.number,
+                                                             .keys = edit.keys};
             break;
         case LSM_EDIT_UNFENCE:
             apply_unfence(m, edit.table);

@@ -80,14 +80,20 @@ static struct lsm_sstable *select_index_file(struct pass *pass)
     return file;
 }
 
-static int fence_loss(void *ctx, int64_t first, int64_t last, const struct base_err *cause,
-                      struct base_err *err)
+static int fence_tokens(struct pass *pass, int64_t first, int64_t last,
+                        const struct base_err *cause, struct base_err *err)
 {
-    struct pass *pass = ctx;
     if (pass->file == pass->sst &&
         lsmi_fence_sstable(pass->table, pass->sst, first, last, cause) != BASE_OK)
         return base_err_no_memory(err, "verify");
     return BASE_OK;
+}
+
+static int fence_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
+                      struct base_err *err)
+{
+    return fence_tokens(ctx, base_key_bound_get_token(&keys->first),
+                        base_key_bound_get_token(&keys->last), cause, err);
 }
 
 /* Checks everything of pass->file but its blocks, and starts the walk over those. */
@@ -135,7 +141,7 @@ static int end_file(struct pass *pass, struct base_err *err)
             atomic_compare_exchange_strong(&pass->sst->health, &lossy, LSMI_SUSPECT))
             lsmi_compact_poke(pass->table);
         if (fault->code)
-            rc = fence_loss(pass, INT64_MAX, INT64_MIN, fault, err);
+            rc = fence_tokens(pass, INT64_MAX, INT64_MIN, fault, err);
         pass->report->sstables++;
         pass->report->corrupt_sstables += lsmi_sstable_health(pass->sst) != LSMI_SOUND;
         pass->bytes_done += pass->sst->info.file_size;
@@ -285,7 +291,7 @@ int lsm_scrub(struct lsm_store *store, struct base_uuid table_id, const struct l
         pthread_mutex_unlock(&table->lock);
         if (!fence.id)
             break;
-        rc = lsm_fence_clear(store, table_id, fence.id, err);
+        rc = lsm_fence_clear(store, table_id, fence.id, NULL, err);
         if (rc == BASE_OK) {
             log_loss(table, &fence);
             lost(ctx, &fence);

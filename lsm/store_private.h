@@ -276,6 +276,9 @@ BASE_MUST int lsmi_repaired_cut(struct lsm_table *table, int64_t first, int64_t 
 
 /* fence.c. */
 
+/* Returns a fence over `keys` that has no id yet. */
+struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct base_key_range keys,
+                                 uint64_t sstable_id);
 /* Adds the fence under a new id, merged with those of the same SSTable that it touches. NOMEM. */
 BASE_MUST int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences,
                               struct lsm_fence fence);

@@ -211,19 +211,25 @@ int lsmi_block_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf
     return BASE_OK;
 }
 
-int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i, bool *longer)
+size_t lsmi_index_copy_separator(const struct lsmi_block *b, uint32_t i, uint8_t *out, size_t size)
 {
     struct record r = get_record(b, &b->keys, i);
     const uint8_t *head = b->keys.heads + (size_t)i * LSMI_HEAD_LEN;
-    uint8_t token[8] = {0};
     size_t len = b->prefix.len + r.suffix_len;
-    for (size_t k = 0; k < len && k < sizeof token; k++) {
+    memset(out, 0, size);
+    for (size_t k = 0; k < len && k < size; k++) {
         size_t in_suffix = k - b->prefix.len;
-        token[k] = k < b->prefix.len           ? b->prefix.data[k]
-                   : in_suffix < LSMI_HEAD_LEN ? head[in_suffix]
-                                               : r.rest[in_suffix - LSMI_HEAD_LEN];
+        out[k] = k < b->prefix.len           ? b->prefix.data[k]
+                 : in_suffix < LSMI_HEAD_LEN ? head[in_suffix]
+                                             : r.rest[in_suffix - LSMI_HEAD_LEN];
     }
-    *longer = len > sizeof token;
+    return len;
+}
+
+int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i)
+{
+    uint8_t token[8];
+    lsmi_index_copy_separator(b, i, token, sizeof token);
     return base_token_get(token);
 }
 

@@ -121,9 +121,11 @@ void lsmi_block_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, si
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key);
 void lsmi_index_child(const struct lsmi_block *b, uint32_t i, uint64_t *offset,
                       uint32_t *frame_len);
-/* Returns the token with which separator i begins, padded with zeros if it is shorter. *longer:
- * more bytes follow the token, so the preceding child may hold the same token. */
-int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i, bool *longer);
+/* Fills the `size` bytes at `out` with separator i, truncated or padded with zeros. Returns the
+ * separator's full length. */
+size_t lsmi_index_copy_separator(const struct lsmi_block *b, uint32_t i, uint8_t *out, size_t size);
+/* Returns the token with which separator i begins, padded with zeros if it is shorter. */
+int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i);
 /* separator i compared with key: <0, 0, >0 */
 int lsmi_index_compare(const struct lsmi_block *b, uint32_t i, struct base_slice key);
 

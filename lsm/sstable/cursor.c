@@ -221,29 +221,33 @@ int lsmi_cursor_fetch_for(struct lsmi_sst_cursor *c, struct base_slice key, stru
     return rc;
 }
 
-void lsmi_cursor_get_tokens(const struct lsmi_sst_cursor *c, uint32_t level, int64_t *first,
-                            int64_t *last)
+struct base_key_range lsmi_cursor_get_keys(const struct lsmi_sst_cursor *c, uint32_t level)
 {
-    bool longer;
-    *first = lsmi_index_token(c->path[level - 1].block, c->path[level - 1].at, &longer);
-    *last = c->sst->info.token_max;
-    for (; level <= c->sst->footer.levels; level++) {
-        const struct lsmi_sst_step *step = &c->path[level - 1];
-        if (step->at + 1 < step->block->keys.count) {
-            *last = lsmi_index_token(step->block, step->at + 1, &longer);
-            *last -= !longer && *last > *first;
-            break;
-        }
+    const struct lsmi_sst_step *step = &c->path[level - 1];
+    struct base_key_range keys = {.last = base_key_bound_end_token(c->sst->info.token_max)};
+    lsmi_index_copy_separator(step->block, step->at, keys.first.bytes, BASE_KEY_BOUND_LEN);
+    for (; level <= c->sst->footer.levels; level++, step++) {
+        if (step->at + 1 >= step->block->keys.count)
+            continue;
+        /* If the next separator is truncated, the child may hold keys with the same bound. */
+        if (lsmi_index_copy_separator(step->block, step->at + 1, keys.last.bytes,
+                                      BASE_KEY_BOUND_LEN) <= BASE_KEY_BOUND_LEN &&
+            base_key_bound_compare(&keys.last, &keys.first) > 0)
+            keys.last = base_key_bound_decrement(&keys.last);
+        break;
     }
+    if (base_key_bound_compare(&keys.last, &keys.first) < 0) /* the index is malformed */
+        keys.last = keys.first;
+    return keys;
 }
 
 int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
                        struct base_err *err)
 {
-    int64_t first, last;
     if (rc == BASE_E_CORRUPT) {
-        lsmi_cursor_get_tokens(c, level, &first, &last);
-        lsmi_sst_report(c->sst, first, last, err);
+        const struct base_key_range keys = lsmi_cursor_get_keys(c, level);
+        lsmi_sst_report(c->sst, base_key_bound_get_token(&keys.first),
+                        base_key_bound_get_token(&keys.last), err);
     }
     return rc;
 }

@@ -3,6 +3,7 @@
 #ifndef LSM_SSTABLE_CURSOR_H
 #define LSM_SSTABLE_CURSOR_H
 
+#include "base/type/key_range.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
 
@@ -80,9 +81,8 @@ BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *m
 /* May the next (+1) block hold keys <= c->target, or the previous (-1) keys >= it? False: surely
  * not. */
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction);
-/* Returns the tokens [first, last] that the child at path[level - 1] can hold. */
-void lsmi_cursor_get_tokens(const struct lsmi_sst_cursor *c, uint32_t level, int64_t *first,
-                            int64_t *last);
+/* Returns the keys that the child at path[level - 1] can hold. */
+struct base_key_range lsmi_cursor_get_keys(const struct lsmi_sst_cursor *c, uint32_t level);
 /* If rc is CORRUPT, reports that child to the SSTable's owner (lsmi_sst_report). Returns rc. */
 int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
                        struct base_err *err);

@@ -45,10 +45,11 @@ void lsmi_walk_fini(struct lsmi_walk *walk)
     *walk = (struct lsmi_walk){0};
 }
 
-static int report_loss(struct lsmi_walk *walk, int64_t first, int64_t last, struct base_err *err)
+static int report_loss(struct lsmi_walk *walk, struct base_key_range keys, struct base_err *err)
 {
     walk->losses++;
-    return walk->sink.lost(walk->sink.ctx, first, last < first ? first : last, &walk->fault, err);
+    walk->lost = keys;
+    return walk->sink.lost(walk->sink.ctx, &keys, &walk->fault, err);
 }
 
 /* Reads a block. *out is NULL, and *cause is set, if it is unreadable. */
@@ -158,7 +159,8 @@ static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
         rc = get_token(walk, block, 0, &last, err);
     if (rc == BASE_OK && (!block || block->offset > walk->offset)) {
         lsmi_sst_corrupt(sst, "data", walk->offset, "no readable block", &walk->fault);
-        rc = report_loss(walk, walk->token, last, err);
+        last = last < walk->token ? walk->token : last;
+        rc = report_loss(walk, base_key_range_from_tokens(walk->token, last), err);
     }
     walk->offset = is_data ? block->offset + block->frame_len : end;
     if (rc == BASE_OK && is_data)
@@ -178,10 +180,11 @@ static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block 
 {
     struct lsmi_sst_step *step = &walk->cursor->path[walk->level - 1];
     struct lsmi_block *block = NULL;
-    int64_t first, last;
+    const struct base_key_range keys = lsmi_cursor_get_keys(walk->cursor, walk->level);
+    const int64_t first = base_key_bound_get_token(&keys.first);
+    const int64_t last = base_key_bound_get_token(&keys.last);
     uint64_t offset;
     uint32_t len;
-    lsmi_cursor_get_tokens(walk->cursor, walk->level, &first, &last);
     lsmi_index_child(step->block, step->at, &offset, &len);
     if (last < walk->first || first > walk->last) {
         step->at++;
@@ -207,7 +210,7 @@ static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block 
     walk->offset = offset + len;
     walk->token = last;
     *out = block;
-    return block ? BASE_OK : report_loss(walk, first, last, err);
+    return block ? BASE_OK : report_loss(walk, keys, err);
 }
 
 int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_err *err)
@@ -235,7 +238,8 @@ struct salvage {
     struct lsmi_walk *walk;
     struct lsmi_block *block, *ahead; /* pinned; NULL at the end */
     bool started, in_partition;
-    bool gap_before, gap_after;       /* of `block` */
+    bool gap_before, gap_after;                    /* of `block` */
+    struct base_key_range lost_before, lost_after; /* the last range reported for each gap */
     uint32_t part, row;               /* the current partition and the next row in `block` */
     struct lsmi_block_partition head; /* of `part` */
     struct base_deletion open;        /* the range tombstone that the output has left open */
@@ -249,8 +253,10 @@ static int advance_block(struct salvage *s, struct base_err *err)
     lsmi_block_unpin(s->block);
     s->block = s->ahead;
     s->gap_before = s->gap_after;
+    s->lost_before = s->lost_after;
     int rc = lsmi_walk_next(s->walk, &s->ahead, err);
     s->gap_after = s->walk->losses != losses;
+    s->lost_after = s->walk->lost;
     return rc;
 }
 
@@ -275,26 +281,42 @@ static struct base_item make_marker(struct salvage *s, uint8_t position, struct 
     return item;
 }
 
-/* Takes the next row or marker of the current block. Returns false if it has become redundant. */
-static bool take_item(struct salvage *s, bool gap_follows, struct base_item *out)
+/* Reports the keys between the current item and a gap, which a shortened tombstone covered. */
+static int report_uncovered(struct salvage *s, struct base_key_range gap, struct base_err *err)
 {
+    const struct base_key_bound key =
+        base_key_bound_make(base_buf_view(&s->pkey), base_buf_view(&s->ckey));
+    base_key_range_extend(&gap, &(struct base_key_range){key, key});
+    return s->walk->sink.lost(s->walk->sink.ctx, &gap, &s->walk->fault, err);
+}
+
+/* Takes the next row or marker of the current block. A marker may have become redundant. */
+static int take_item(struct salvage *s, bool gap_follows, struct base_item *out,
+                     struct base_err *err)
+{
+    int rc = BASE_OK;
     if (s->head.ckey_prefix.len) /* make_marker may have changed it */
         memcpy(s->ckey.data, s->head.ckey_prefix.data, s->head.ckey_prefix.len);
     lsmi_block_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
     s->ckey.len = out->ckey.len;
     bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;
-    if (out->kind == BASE_ITEM_ROW && follows_gap && !base_deletion_equal(s->open, s->head.open)) {
-        *out = make_marker(s, BASE_KEY_BEFORE, s->head.open);
-        return true;
+    if (follows_gap && !base_deletion_equal(s->open, s->head.open)) {
+        rc = report_uncovered(s, s->lost_before, err);
+        if (out->kind == BASE_ITEM_ROW) {
+            *out = make_marker(s, BASE_KEY_BEFORE, s->head.open);
+            return rc;
+        }
     }
     s->row++;
-    if (out->kind == BASE_ITEM_ROW)
-        return true;
+    if (rc != BASE_OK || out->kind == BASE_ITEM_ROW)
+        return rc;
     out->before = s->open;
-    if (gap_follows && s->row == s->head.row_end)
+    if (gap_follows && s->row == s->head.row_end && !base_deletion_is_none(out->after)) {
         out->after = BASE_DELETION_NONE;
+        rc = report_uncovered(s, s->lost_after, err);
+    }
     s->open = out->after;
-    return !base_deletion_equal(out->before, out->after);
+    return rc;
 }
 
 static int salvage_next(struct base_source *source, struct base_item *out, struct base_err *err)
@@ -304,13 +326,14 @@ static int salvage_next(struct base_source *source, struct base_item *out, struc
     while (rc == BASE_OK && s->in_partition) {
         bool is_last = s->part + 1 == s->block->keys.count, continues = false;
         if (s->row < s->head.row_end) {
-            if (take_item(s, is_last && s->gap_after, out))
-                return BASE_OK;
+            rc = take_item(s, is_last && s->gap_after, out, err);
+            if (out->kind == BASE_ITEM_ROW || !base_deletion_equal(out->before, out->after))
+                return rc;
             continue;
         }
         if (is_last && s->gap_after && s->ckey.len && !base_deletion_is_none(s->open)) {
             *out = make_marker(s, BASE_KEY_AFTER, BASE_DELETION_NONE);
-            return BASE_OK;
+            return report_uncovered(s, s->lost_after, err);
         }
         if (is_last && s->ahead)
             lsmi_block_find_partition(s->ahead, base_buf_view(&s->pkey), &continues);

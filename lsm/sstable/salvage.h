@@ -1,4 +1,4 @@
-/* Reading an SSTable that may be corrupt: every readable data block, and the token ranges of the
+/* Reading an SSTable that may be corrupt: every readable data block, and the key ranges of the
  * others. Used to check files and to rewrite them (Cassandra: Verifier, Scrubber). Not
  * thread-safe. */
 #ifndef LSM_SSTABLE_SALVAGE_H
@@ -8,9 +8,9 @@
 
 struct base_source;
 
-/* Receives the tokens [first, last] of unreadable blocks. An error ends the walk. */
+/* Receives the keys of unreadable blocks. An error ends the walk. */
 struct lsmi_loss_sink {
-    int (*lost)(void *ctx, int64_t first, int64_t last, const struct base_err *cause,
+    int (*lost)(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
                 struct base_err *err);
     void *ctx;
 };
@@ -22,9 +22,10 @@ struct lsmi_walk {
     /* Blocks outside these tokens are skipped. Initially all tokens; a walk that is narrowed before
      * its first step does not search for frames. */
     int64_t first, last;
-    uint64_t offset;       /* the data before it has been returned or reported as lost */
-    uint64_t losses;       /* calls of the sink */
-    struct base_err fault; /* the most recent unreadable block of any kind; code 0: none */
+    uint64_t offset;            /* the data before it has been returned or reported as lost */
+    uint64_t losses;            /* the number of ranges reported */
+    struct base_key_range lost; /* the most recent one */
+    struct base_err fault;      /* the most recent unreadable block of any kind; code 0: none */
     /* Private: */
     struct lsmi_sst_cursor *cursor;
     uint32_t level; /* of the index block whose next child is due; above the root: none is left */
@@ -43,8 +44,8 @@ void lsmi_walk_fini(struct lsmi_walk *walk); /* also of a zeroed struct, or afte
 BASE_MUST int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_err *err);
 
 /* Opens a source of all readable partitions and rows, in ascending order. A range tombstone that
- * reaches into a lost block is shortened to the rows known to be inside it. `walk` is borrowed
- * until the source is closed. */
+ * reaches into a lost block is shortened to the rows known to be inside it, and the keys that it no
+ * longer covers are reported to the walk's sink. `walk` is borrowed until the source is closed. */
 BASE_MUST int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out,
                                        struct base_err *err);
 

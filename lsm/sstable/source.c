@@ -428,11 +428,10 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
  * a corrupt block must not read it. */
 static bool range_continues(const struct lsmi_sst_cursor *c)
 {
-    bool longer;
     for (uint32_t level = 1; level <= c->sst->footer.levels; level++) {
         const struct lsmi_sst_step *step = &c->path[level - 1];
         if (step->at + 1 < step->block->keys.count)
-            return lsmi_index_token(step->block, step->at + 1, &longer) <= c->cmd->token_upto;
+            return lsmi_index_token(step->block, step->at + 1) <= c->cmd->token_upto;
     }
     return false;
 }

@@ -25,7 +25,8 @@ int nodei_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *
                                         .table_id = listed[i].table_id,
                                         .first = listed[i].first,
                                         .last = listed[i].last,
-                                        .is_pending = listed[i].sstable_id != 0};
+                                        .is_pending = listed[i].sstable_id != 0,
+                                        .keys = listed[i].keys};
     free(listed);
     if (found && !fences)
         return BASE_E_NOMEM;
@@ -34,9 +35,10 @@ int nodei_list_fences(struct lsm_store *store, struct repl_fence **out, size_t *
     return BASE_OK;
 }
 
-int nodei_change_fence(struct lsm_store *store, const struct repl_fence *fence,
-                       struct base_err *err)
+void nodei_change_fence(struct lsm_store *store, struct repl_store_op *op)
 {
-    return fence->id ? lsm_fence_clear(store, fence->table_id, fence->id, err)
-                     : lsm_fence_raise(store, fence->table_id, fence->first, fence->last, err);
+    const struct repl_fence *fence = op->fence;
+    op->rc = op->kind == REPL_STORE_RAISE_FENCE
+                 ? lsm_fence_raise(store, fence->table_id, fence->first, fence->last, &op->err)
+                 : lsm_fence_clear(store, fence->table_id, fence->id, &fence->keys, &op->err);
 }

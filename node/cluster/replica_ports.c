@@ -51,8 +51,8 @@ static enum nodei_work_lane lane_of(const struct repl_store_op *op)
 {
     bool is_long = (op->kind == REPL_STORE_READ && !op->is_short) ||
                    op->kind == REPL_STORE_REPAIR_BEGIN || op->kind == REPL_STORE_REPAIR_END;
-    bool is_transfer =
-        op->kind == REPL_STORE_BLOCKS || op->kind == REPL_STORE_CLEAR_FENCE || op->is_streamed;
+    bool is_transfer = op->kind == REPL_STORE_BLOCKS || op->kind == REPL_STORE_RAISE_FENCE ||
+                       op->kind == REPL_STORE_CLEAR_FENCE || op->is_streamed;
     return is_transfer                    ? NODEI_WORK_BLOCKS
            : op->kind == REPL_STORE_WRITE ? NODEI_WORK_WRITES
            : is_long                      ? NODEI_WORK_LONG_READS
@@ -276,7 +276,7 @@ static void sync_store(struct nodei_worker *worker, struct repl_store_op *op)
 static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter(worker->writer.session);
-    op->rc = nodei_change_fence(worker->work->node->store, op->fence, &op->err);
+    nodei_change_fence(worker->work->node->store, op);
     nodei_leave(worker->writer.session);
 }
 
@@ -317,7 +317,7 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
         op->rc = nodei_blocks_do(worker->work->node->store, op->blocks, &op->err);
     else if (op->kind == REPL_STORE_WRITE)
         write_alone(&worker->writer, op);
-    else if (op->kind == REPL_STORE_CLEAR_FENCE)
+    else if (op->kind == REPL_STORE_RAISE_FENCE || op->kind == REPL_STORE_CLEAR_FENCE)
         change_fence(worker, op);
     else if (op->kind == REPL_STORE_COUNT)
         count(worker, op);

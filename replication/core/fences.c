@@ -66,7 +66,8 @@ static bool read_list(struct repl *repl)
         const struct repli_fence *known = repli_fence_find(repl, listed[i].id);
         fences[i] = known ? *known
                           : (struct repli_fence){.range = listed[i],
-                                                 .progress = {.after = listed[i].first - 1}};
+                                                 .clearing = listed[i].keys,
+                                                 .next = listed[i].keys.first};
         fences[i].is_new = !known;
         changed |= !known;
     }

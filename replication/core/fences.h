@@ -1,6 +1,6 @@
 /* The fences of the local store, as replication sees them (decision 47).
  *
- * A fence is a token range of a table in which this replica may have lost data. It is unrelated to
+ * A fence is a key range of a table in which this replica may have lost data. It is unrelated to
  * ring_state.fence, which is an epoch. This file mirrors the store's list. The parts react to
  * changes in their `on_fences` function, and replication/repair/heal.c clears the fences. */
 #ifndef REPLICATION_CORE_FENCES_H
@@ -8,18 +8,15 @@
 
 #include "replication/core/core.h"
 
-/* How far a fence has been refetched. It survives failed attempts, but not a restart. */
-struct repli_refetch_progress {
-    int64_t after; /* the fence's tokens up to this one are complete */
-    bool gained;   /* other replicas supplied missing data for the segment that follows `after` */
-};
-
 struct repli_fence {
     struct repl_fence range;
     bool is_new;      /* it was not in the previous list; meaningful during `on_fences` */
-    bool is_released; /* the loss is made up for, and the fence may be cleared */
+    bool is_released; /* the loss is made up for, and `clearing` may be cleared */
     bool is_blocked;  /* healing waits for a replica or for the operator */
-    struct repli_refetch_progress progress;
+    /* The keys to clear: all of the fence, unless every replica has lost some. Those before `next`
+     * have been refetched. This progress survives failed attempts, but not a restart. */
+    struct base_key_range clearing;
+    struct base_key_bound next;
     unsigned failures; /* consecutive failed attempts */
     uint64_t retry_ns; /* monotonic time of the next attempt */
 };

@@ -8,6 +8,7 @@
 #include "base/message.h"
 #include "base/row/mutation.h"
 #include "base/row/repaired.h"
+#include "base/type/key_range.h"
 
 struct base_change;
 struct base_clock;
@@ -75,14 +76,16 @@ enum repl_store_kind {
     REPL_STORE_REPAIR_BEGIN,
     REPL_STORE_REPAIR_END,
     REPL_STORE_BLOCKS,
+    REPL_STORE_RAISE_FENCE,
     REPL_STORE_CLEAR_FENCE,
 };
-/* Tokens of a table in which the store may have lost data, as lsm/fence.h describes them. */
+/* Keys of a table in which the store may have lost data, as lsm/fence.h describes them. */
 struct repl_fence {
     uint64_t id;
     struct base_uuid table_id;
-    int64_t first, last; /* both inclusive; first > INT64_MIN */
+    int64_t first, last; /* the tokens of `keys`; first > INT64_MIN */
     bool is_pending;     /* the store has not salvaged the corrupt file yet */
+    struct base_key_range keys;
 };
 /* As lsm_repair_begin and lsm_repair_end have them. */
 struct repl_store_repair {
@@ -161,7 +164,8 @@ struct repl_store_op {
     /* REPAIR_BEGIN, REPAIR_END. May take seconds. */
     struct repl_store_repair *repair;
     struct repl_blocks *blocks; /* BLOCKS: the issuer's until done */
-    /* CLEAR_FENCE: calls lsm_fence_clear, or lsm_fence_raise for a new fence, whose id is 0. */
+    /* RAISE_FENCE: lsm_fence_raise with its tokens. CLEAR_FENCE: lsm_fence_clear with its id and
+     * its keys. */
     const struct repl_fence *fence;
     /* Result: NOTFOUND: no such table here; OVERLOADED, NOSPACE, STOPPED, IO, CORRUPT, NOMEM. */
     int rc;

@@ -53,7 +53,8 @@ enum repl_verb {
     REPL_VERB_PAXOS_DONE = 62,    /* one-way: rounds are over */
     REPL_VERB_PAXOS_STATUS = 82, /* empty → abstains u8, highest ballot, age of the oldest value */
     /* replication/read/refetch.c */
-    REPL_VERB_FENCES = 80,  /* table id, token → fenced u8, the last token for which that holds */
+    REPL_VERB_FENCES =
+        80, /* table id, key → whether it is fenced or lost, and how far that holds */
     REPL_VERB_SALVAGE = 81, /* as READ, but returns what is left inside fences */
     REPL_VERB_ECHO = 50, /* empty → empty: is this peer really back (before marking it alive) */
 };

@@ -227,7 +227,7 @@ static bool raise_fence(struct repl *repl, struct load *load)
               BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), load->loss.first,
               load->loss.last);
     load->store_op = (struct repl_store_op){
-        .kind = REPL_STORE_CLEAR_FENCE, .done = load_done, .fence = &load->loss};
+        .kind = REPL_STORE_RAISE_FENCE, .done = load_done, .fence = &load->loss};
     return repli_store_submit(repl, &load->store_op) == REPL_DONE;
 }
 

@@ -237,7 +237,7 @@ void repli_paxos_on_fences(struct repl *repl);
 void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in);
 void repli_paxos_recovery_close(struct repl *repl);
 /* Finds tokens of a table that no other node replicates, for which an accepted value may be lost,
- * and that are not fenced yet. Returns false if there are none. The fence's id is 0. */
+ * and that are not fenced yet. Returns false if there are none. Sets no id and no keys. */
 bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out);
 /* These two apply only while repl->is_abstaining. `completes` is true for an ACCEPT, and for the
  * PREPARE of a round that completes an earlier value. */

@@ -7,22 +7,22 @@
  *      at the streaming rate.
  *   3. Write what this node lacks. Nothing is written to other replicas, because the local page may
  *      hold rows whose tombstones were lost.
+ *   4. If all of them are fenced, ask again, and decide by the keys that each has lost.
  *
  * Invariants:
  *  1. The sources are either all other replicas, or include a quorum of unfenced ones, both of all
  *     replicas and of this data centre's. This node does not count. Such a quorum intersects every
  *     write that a QUORUM or LOCAL_QUORUM read is entitled to see.
- *  2. If every replica is fenced and none has anything that this node lacks, they have lost the
- *     same data, and the segment stays fenced.
+ *  2. A key is restored only if some source had not lost it when it was read. A key that lies in a
+ *     fence of every replica therefore stays fenced on all of them, in whatever order they heal. An
+ *     unfenced source proves this by its reads, which fail at a fence. A fenced one does not, and
+ *     may lose more meanwhile, so its answers before and after the fetch must both say so.
  *  3. The lost block may have held a tombstone that the other replicas have purged. Local cells
  *     that are older than the purge horizon and that a quorum of unfenced replicas lacks are
  *     deleted locally. A write with an old timestamp that is still in flight looks the same, so the
  *     difference must persist for longer than the write timeout. */
 #include "replication/read/refetch.h"
 
-#include <inttypes.h>
-
-#include "base/log.h"
 #include "base/row/mutation.h"
 #include "base/type/key.h"
 #include "replication/read/read_private.h"
@@ -31,8 +31,8 @@
 
 #define PAGE_BYTES ((uint64_t)256 << 10)
 #define GROUP_MAX ((size_t)64 << 20)
-#define FENCES_REQUEST_LEN (16 + 8)
-#define FENCES_REPLY_LEN (1 + 8)
+#define FENCES_REQUEST_LEN (16 + BASE_KEY_BOUND_LEN)
+#define FENCES_REPLY_LEN (1 + 8 + 1 + BASE_KEY_BOUND_LEN)
 #define LONG_AGO_S 1 /* the deletion time of a tombstone that may be purged at once */
 
 /* Another replica that is alive. */
@@ -40,7 +40,9 @@ struct source {
     struct repli_call call;
     struct repli_refetch *refetch;
     uint16_t member; /* in the placement's snapshot */
-    bool is_fenced;
+    bool is_fenced;  /* in the segment's tokens */
+    bool has_lost;   /* the segment's first key, and likewise all keys up to `same_upto` */
+    struct base_key_bound same_upto;
 };
 
 struct repli_refetch {
@@ -48,7 +50,8 @@ struct repli_refetch {
     void (*done)(struct repl *repl, const struct repli_refetch_result *result);
     struct repli_refetch_result result;
     struct base_uuid table_id;
-    int64_t upto; /* the end of the segment */
+    struct base_key_range keys; /* of the segment */
+    int64_t after, upto;        /* its tokens that are yet to be fetched */
     struct repli_timer timer;
 
     struct base_schema *schema;
@@ -58,6 +61,7 @@ struct repli_refetch {
     struct source *sources;
     size_t source_count, fenced_count, unanswered;
     bool has_quorum; /* of unfenced sources */
+    bool is_fetched; /* step 4 has begun */
 
     struct repli_fetch *fetch;
     struct base_buf position; /* pkey and ckey of the previous page's end; empty at first */
@@ -106,15 +110,37 @@ static void report_result(struct repl *repl, struct repli_timer *timer)
 static void finish(struct repli_refetch *r, int rc)
 {
     r->result.rc = rc;
-    if (rc == BASE_OK)
-        r->result.progress = (struct repli_refetch_progress){.after = r->upto};
     schedule(r, 0, report_result);
 }
 
-static void fail_unrecoverable(struct repli_refetch *r, const char *cause)
+/* Records that the keys up to `last`, but none beyond the segment, are finished. */
+static void advance(struct repli_refetch *r, struct base_key_bound last)
 {
-    r->result.needs_scrub = true;
-    finish(r, base_err_set(&r->result.err, BASE_E_CORRUPT, "%s", cause));
+    r->result.has_advanced = true;
+    r->result.last = base_key_bound_compare(&last, &r->keys.last) < 0 ? last : r->keys.last;
+}
+
+static void limit_segment(struct repli_refetch *r, int64_t upto)
+{
+    if (upto >= r->upto)
+        return;
+    r->upto = upto;
+    r->keys.last = base_key_bound_end_token(upto);
+}
+
+static void finish_segment(struct repli_refetch *r)
+{
+    advance(r, r->keys.last);
+    finish(r, BASE_OK);
+}
+
+/* Returns whether the segment's plan still holds. Otherwise it ends the refetch. */
+static bool check_plan(struct repli_refetch *r)
+{
+    if (!r->repl->draining && repl_epoch(r->repl) == r->schema->epoch)
+        return true;
+    finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the ring or the schema changed"));
+    return false;
 }
 
 /* Comparing pages. */
@@ -218,42 +244,31 @@ static int compare_pages(struct repli_fetch *f)
 /* Fetching pages. */
 
 static void fetch_page(struct repl *repl, struct repli_timer *timer);
-
-static void end_segment(struct repli_refetch *r)
-{
-    if (r->fenced_count < r->source_count) {
-        finish(r, BASE_OK);
-    } else if (!r->result.progress.gained) {
-        fail_unrecoverable(r, "every replica has lost the same data");
-    } else {
-        base_logf(r->repl->ports.log, BASE_LOG_WARN,
-                  "table %.*s.%.*s: tokens (%" PRId64 ", %" PRId64
-                  "] were corrupt on every replica "
-                  "and have been merged from what each could read; a row or a deletion that all of "
-                  "them lost cannot be restored",
-                  BASE_SLICE_ARG(r->table->keyspace), BASE_SLICE_ARG(r->table->name),
-                  r->result.progress.after, r->upto);
-        finish(r, BASE_OK);
-    }
-}
+static void ask_sources(struct repli_refetch *r);
 
 static void end_page(struct repl_store_op *op)
 {
     struct repli_refetch *r = op->ctx;
     const struct repl_page_end *end = &r->fetch->end;
     const uint64_t rate = r->repl->config.stream_bytes_s;
-    r->result.progress.gained |= r->lacking_count > 0;
+    const bool has_unfenced = r->fenced_count < r->source_count;
     if (op->rc != BASE_OK) {
         r->result.err = op->err;
         finish(r, op->rc);
         return;
     }
     if (!end->more) {
-        end_segment(r);
+        r->is_fetched = true;
+        if (has_unfenced)
+            finish_segment(r);
+        else if (check_plan(r))
+            ask_sources(r);
         return;
     }
     /* The partition at the end of the page may continue. */
-    r->result.progress.after = base_token_get(end->pkey.data) - 1;
+    r->after = base_token_get(end->pkey.data) - 1;
+    if (has_unfenced && r->after >= base_key_bound_get_token(&r->keys.first))
+        advance(r, base_key_bound_end_token(r->after));
     base_buf_reset(&r->position);
     r->pkey_len = end->pkey.len;
     if (base_buf_put_slice(&r->position, end->pkey) != BASE_OK ||
@@ -320,10 +335,8 @@ static bool set_members(struct repli_refetch *r, struct repli_fetch *f)
 static void fetch_page(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_refetch *r = BASE_CONTAINER(timer, struct repli_refetch, timer);
-    if (repl->draining || repl_epoch(repl) != r->schema->epoch) {
-        finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the ring or the schema changed"));
+    if (!check_plan(r))
         return;
-    }
     struct repli_fetch *f = r->fetch ? r->fetch : (r->fetch = repli_fetch_get(repl));
     if (!f || !set_members(r, f)) {
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
@@ -334,7 +347,7 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     f->table = r->table;
     f->request = (struct repl_command){.cmd = BASE_READ_INIT, .limits = REPL_PAGE_LIMITS_NONE};
     f->request.cmd.table_id = r->table_id;
-    f->request.cmd.token_after = r->result.progress.after;
+    f->request.cmd.token_after = r->after;
     f->request.cmd.token_upto = r->upto;
     f->request.cmd.slices = base_slices_all;
     /* An open Paxos round is completed by its acceptors. Waiting for it could deadlock, because its
@@ -390,10 +403,9 @@ static void check_sources(struct repli_refetch *r)
         ring_set_has(replicas, ring_member_find(r->placement->state, r->repl->config.host_id));
     const size_t others = replicas->count - is_replica;
     r->has_quorum = has_quorum(r, false) && has_quorum(r, true);
-    if (r->result.rc != BASE_OK)
-        finish(r, r->result.rc);
-    else if (others == 0)
-        fail_unrecoverable(r, "there is no other replica");
+    r->result.needs_scrub = others == 0;
+    if (others == 0)
+        finish(r, base_err_set(&r->result.err, BASE_E_CORRUPT, "there is no other replica"));
     else if (r->source_count == others || (is_replica && r->has_quorum))
         schedule(r, 0, fetch_page);
     else
@@ -402,48 +414,100 @@ static void check_sources(struct repli_refetch *r)
                                r->source_count - r->fenced_count, others));
 }
 
+/* Runs when the sources, which are all fenced, have answered for the second time (invariant 2). The
+ * first key is lost until the first source's loss ends, or restored until the last source's
+ * begins. */
+static void compare_losses(struct repli_refetch *r)
+{
+    const struct source *intact = NULL, *shortest = &r->sources[0];
+    for (const struct source *s = r->sources; s < r->sources + r->source_count; s++) {
+        if (!s->has_lost &&
+            (!intact || base_key_bound_compare(&s->same_upto, &intact->same_upto) > 0))
+            intact = s;
+        if (base_key_bound_compare(&s->same_upto, &shortest->same_upto) < 0)
+            shortest = s;
+    }
+    r->result.is_lost = !intact;
+    advance(r, (intact ? intact : shortest)->same_upto);
+    finish(r, BASE_OK);
+}
+
+/* Takes a source's reply to FENCES. Returns STALE if it contradicts the source's first reply. */
+static int decode_fences(struct repli_refetch *r, struct source *source, struct base_slice body)
+{
+    struct base_key_bound same_upto;
+    if (body.len != FENCES_REPLY_LEN)
+        return BASE_E_CORRUPT;
+    const int64_t last = (int64_t)base_get_le64(body.data + 1);
+    const bool is_fenced = body.data[0], has_lost = body.data[9];
+    memcpy(same_upto.bytes, body.data + 10, sizeof same_upto.bytes);
+    if (last < base_key_bound_get_token(&r->keys.first) ||
+        base_key_bound_compare(&same_upto, &r->keys.first) < 0)
+        return BASE_E_CORRUPT;
+    if (!r->is_fetched) {
+        source->is_fenced = is_fenced;
+        source->has_lost = has_lost;
+        r->fenced_count += is_fenced;
+        limit_segment(r, last);
+    }
+    if (!r->is_fetched || base_key_bound_compare(&same_upto, &source->same_upto) < 0)
+        source->same_upto = same_upto;
+    return has_lost == source->has_lost ? BASE_OK : BASE_E_STALE;
+}
+
+static void end_asking(struct repli_refetch *r)
+{
+    if (r->result.rc != BASE_OK)
+        finish(r, r->result.rc);
+    else if (r->is_fetched)
+        compare_losses(r);
+    else
+        check_sources(r);
+}
+
 static void take_fences(struct repl *repl, struct repli_call *call, int rc,
                         const struct base_message *reply)
 {
     struct source *source = BASE_CONTAINER(call, struct source, call);
     struct repli_refetch *r = source->refetch;
-    if (rc == BASE_OK && (reply->body.len != FENCES_REPLY_LEN ||
-                          (int64_t)base_get_le64(reply->body.data + 1) <= r->result.progress.after))
-        rc = BASE_E_CORRUPT;
-    if (rc == BASE_OK) {
-        const int64_t last = (int64_t)base_get_le64(reply->body.data + 1);
-        source->is_fenced = reply->body.data[0];
-        r->fenced_count += source->is_fenced;
-        r->upto = last < r->upto ? last : r->upto;
-    } else if (rc != BASE_E_VERSION) { /* An older program has no fences. */
+    if (rc == BASE_OK)
+        rc = decode_fences(r, source, reply->body);
+    /* An older program has no fences. */
+    if (rc != BASE_OK && (rc != BASE_E_VERSION || r->is_fetched))
         r->result.rc = base_err_set(&r->result.err, rc, "ask node %.*s for its fences: %s",
                                     BASE_SLICE_ARG(repli_name(repl, call->to)), base_err_words(rc));
-    }
     if (--r->unanswered == 0)
-        check_sources(r);
+        end_asking(r);
 }
 
-static void ask_sources(struct repl *repl, struct repli_refetch *r)
+static void ask_sources(struct repli_refetch *r)
 {
-    const struct ring_set *replicas = &r->range->read;
+    struct repl *repl = r->repl;
     uint8_t body[FENCES_REQUEST_LEN];
     memcpy(body, r->table_id.b, 16);
-    base_put_le64(body + 16, (uint64_t)(r->result.progress.after + 1));
-    for (uint16_t i = 0; i < replicas->count; i++) {
-        const struct repli_peer peer = repli_member_peer(repl, replicas->members[i]);
-        if (repli_is_self(repl, peer.host_id) || !repl_is_alive(repl, peer.host_id))
-            continue;
-        struct source *source = &r->sources[r->source_count++];
-        *source = (struct source){
-            .call = {.done = take_fences}, .refetch = r, .member = replicas->members[i]};
-        if (!repl_has(repl, REPL_FEATURE_FENCES))
-            continue;
+    memcpy(body + 16, r->keys.first.bytes, BASE_KEY_BOUND_LEN);
+    for (size_t i = 0; i < r->source_count && repl_has(repl, REPL_FEATURE_FENCES); i++) {
+        struct source *source = &r->sources[i];
+        source->call = (struct repli_call){.done = take_fences};
         r->unanswered++;
-        repli_call_start(repl, &source->call, peer, REPL_LANE_POINT, REPL_VERB_FENCES,
-                         base_slice(body, sizeof body), repl->config.read_timeout_ns);
+        repli_call_start(repl, &source->call, repli_member_peer(repl, source->member),
+                         REPL_LANE_POINT, REPL_VERB_FENCES, base_slice(body, sizeof body),
+                         repl->config.read_timeout_ns);
     }
     if (r->unanswered == 0)
-        check_sources(r);
+        end_asking(r);
+}
+
+static void choose_sources(struct repl *repl, struct repli_refetch *r)
+{
+    const struct ring_set *replicas = &r->range->read;
+    for (uint16_t i = 0; i < replicas->count; i++) {
+        const struct repli_peer peer = repli_member_peer(repl, replicas->members[i]);
+        if (!repli_is_self(repl, peer.host_id) && repl_is_alive(repl, peer.host_id))
+            r->sources[r->source_count++] =
+                (struct source){.refetch = r, .member = replicas->members[i]};
+    }
+    ask_sources(r);
 }
 
 static void plan_segment(struct repl *repl, struct repli_refetch *r)
@@ -458,32 +522,31 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
         repl_placement(repl, base_schema_keyspace(r->schema, r->table->keyspace));
     if (placement) {
         r->placement = ring_placement_acquire((struct ring_placement *)placement);
-        r->range = ring_placement_find(placement, r->result.progress.after + 1);
-        r->upto = r->range->upto < r->upto ? r->range->upto : r->upto;
+        r->range = ring_placement_find(placement, r->after + 1);
+        limit_segment(r, r->range->upto);
         r->sources = calloc(r->range->read.count + 1u, sizeof *r->sources);
     }
     if (!r->sources)
         finish(r, base_err_no_memory(&r->result.err, "refetch"));
     else if (!ring_set_has(&r->range->write, repli_self(repl)))
-        finish(r, BASE_OK);
+        finish_segment(r);
     else
-        ask_sources(repl, r);
+        choose_sources(repl, r);
 }
 
-struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid table_id,
-                                          struct repli_refetch_progress progress, int64_t upto,
-                                          void (*done)(struct repl *repl,
-                                                       const struct repli_refetch_result *result))
+struct repli_refetch *
+repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct base_key_range *keys,
+                    void (*done)(struct repl *repl, const struct repli_refetch_result *result))
 {
-    BASE_ASSERT(progress.after < upto);
     struct repli_refetch *r = calloc(1, sizeof *r);
     if (!r)
         return NULL;
     r->repl = repl;
     r->done = done;
     r->table_id = table_id;
-    r->result.progress = progress;
-    r->upto = upto;
+    r->keys = *keys;
+    r->after = base_key_bound_get_token(&keys->first) - 1;
+    r->upto = base_key_bound_get_token(&keys->last);
     base_buf_init(&r->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
     base_buf_init(&r->group, GROUP_MAX);
     plan_segment(repl, r);
@@ -492,31 +555,46 @@ struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid ta
 
 /* The other side of FENCES. It changes nothing, so a repeated request is harmless. */
 
+/* Returns whether `key` lies in a fence of the table, and sets *upto to a bound up to which the
+ * same holds. With `by_token`, a fence covers all keys of its tokens. */
+static bool find_fence(const struct repl *repl, struct base_uuid table_id, bool by_token,
+                       const struct base_key_bound *key, struct base_key_bound *upto)
+{
+    *upto = base_key_bound_end_token(INT64_MAX);
+    for (size_t i = 0; i < repl->fence_count; i++) {
+        const struct repl_fence *fence = &repl->fences[i].range;
+        const struct base_key_range keys =
+            by_token ? base_key_range_from_tokens(fence->first, fence->last) : fence->keys;
+        if (!base_uuid_equal(fence->table_id, table_id) ||
+            base_key_bound_compare(&keys.last, key) < 0)
+            continue;
+        if (base_key_bound_compare(&keys.first, key) <= 0) {
+            *upto = keys.last;
+            return true;
+        }
+        if (base_key_bound_compare(&keys.first, upto) <= 0)
+            *upto = base_key_bound_decrement(&keys.first);
+    }
+    return false;
+}
+
 void repli_fences_handle(struct repl *repl, struct repl_inbound *in)
 {
     const struct base_slice body = in->message.body;
     struct base_uuid table_id;
+    struct base_key_bound key, upto;
+    uint8_t reply[FENCES_REPLY_LEN];
     if (body.len != FENCES_REQUEST_LEN) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
                             "the FENCES request is malformed");
         return;
     }
     memcpy(table_id.b, body.data, 16);
-    const int64_t token = (int64_t)base_get_le64(body.data + 16);
-    int64_t fenced_upto = INT64_MIN, intact_upto = INT64_MAX;
-    bool is_fenced = false;
+    memcpy(key.bytes, body.data + 16, sizeof key.bytes);
     repli_fences_refresh(repl);
-    for (size_t i = 0; i < repl->fence_count; i++) {
-        const struct repl_fence *fence = &repl->fences[i].range;
-        if (!base_uuid_equal(fence->table_id, table_id) || fence->last < token)
-            continue;
-        is_fenced |= fence->first <= token;
-        if (fence->first <= token && fence->last > fenced_upto)
-            fenced_upto = fence->last;
-        if (fence->first > token && fence->first - 1 < intact_upto)
-            intact_upto = fence->first - 1;
-    }
-    uint8_t reply[FENCES_REPLY_LEN] = {is_fenced};
-    base_put_le64(reply + 1, (uint64_t)(is_fenced ? fenced_upto : intact_upto));
+    reply[0] = find_fence(repl, table_id, true, &key, &upto);
+    base_put_le64(reply + 1, (uint64_t)base_key_bound_get_token(&upto));
+    reply[9] = find_fence(repl, table_id, false, &key, &upto);
+    memcpy(reply + 10, upto.bytes, sizeof upto.bytes);
     repli_reply(repl, in, base_slice(reply, sizeof reply));
 }

@@ -1,7 +1,7 @@
-/* Refetching: restores a fenced token range of this replica from the other replicas (decision 47).
+/* Refetching: restores a fenced key range of this replica from the other replicas (decision 47).
  *
  * A range is refetched in segments. Within a segment the set of replicas is constant, and each
- * replica is either fenced throughout or not at all. */
+ * replica is either fenced in all of its tokens or in none. */
 #ifndef REPLICATION_READ_REFETCH_H
 #define REPLICATION_READ_REFETCH_H
 
@@ -11,21 +11,24 @@ struct repli_refetch;
 
 struct repli_refetch_result {
     /* BASE_OK: the segment is in the local store, though not yet synced, or this node does not own
-     * it. UNAVAILABLE: too few replicas are alive. CORRUPT with `needs_scrub`: no replica has the
-     * data. Any other error is transient. */
+     * it. UNAVAILABLE: too few replicas are alive. CORRUPT with `needs_scrub`: there is no other
+     * replica. Any other error is transient. */
     int rc;
     bool needs_scrub;
     struct base_err err;
-    struct repli_refetch_progress progress; /* also after an error */
+    /* If `has_advanced`, which is always so on success and may be so after an error, the keys up to
+     * `last` are finished. With `is_lost` they lie in a fence of every replica, and must stay
+     * fenced although what is left of them has been merged. Otherwise they are restored. */
+    bool has_advanced, is_lost;
+    struct base_key_bound last;
 };
 
-/* Refetches the first segment of the tokens (progress.after, upto], which must not be empty. This
- * node must be a member. `done` is called once, from a later event, and the refetch is freed when
- * it returns. Returns NULL if memory is exhausted. */
-struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid table_id,
-                                          struct repli_refetch_progress progress, int64_t upto,
-                                          void (*done)(struct repl *repl,
-                                                       const struct repli_refetch_result *result));
+/* Refetches the first segment of `keys`, which is part of a fence. This node must be a member.
+ * `done` is called once, from a later event, and the refetch is freed when it returns. Returns NULL
+ * if memory is exhausted. */
+struct repli_refetch *
+repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct base_key_range *keys,
+                    void (*done)(struct repl *repl, const struct repli_refetch_result *result));
 /* Frees a refetch without calling `done`. No store operation may be pending. Accepts NULL. */
 void repli_refetch_close(struct repli_refetch *refetch);
 

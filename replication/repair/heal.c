@@ -7,6 +7,9 @@
  *              of the other node-local tables at once.
  *   released   The store syncs its commit log and clears the fence.
  *
+ * Keys that every replica has lost are not released. The first run of other keys is cleared, and
+ * what is left of the fence comes back as new fences.
+ *
  * Only the fence is durable. After a crash the range is refetched from its beginning. */
 #include <inttypes.h>
 
@@ -128,6 +131,28 @@ static void request_salvage(struct repl *repl, struct repli_fence *fence,
 
 /* Salvaged fences. */
 
+/* Accounts for the keys from fence->next to result->last. */
+static void advance_fence(struct repl *repl, struct repli_fence *fence,
+                          const struct repli_refetch_result *result)
+{
+    const bool is_at_end = base_key_bound_compare(&result->last, &fence->range.keys.last) == 0;
+    if (!result->is_lost) {
+        fence->failures = 0;
+        fence->is_blocked = false;
+        fence->is_released = is_at_end;
+        fence->next = base_key_bound_increment(&result->last);
+    } else if (base_key_bound_compare(&fence->clearing.first, &fence->next) < 0) {
+        fence->clearing.last = base_key_bound_decrement(&fence->next);
+        fence->is_released = true;
+    } else if (!is_at_end) {
+        fence->next = fence->clearing.first = base_key_bound_increment(&result->last);
+    } else { /* Try again later: the operator may have restored or scrubbed another replica. */
+        fence->next = fence->clearing.first = fence->range.keys.first;
+        repl->stats.refetch_failures++;
+        defer(repl, fence, true, true, "every replica has lost data there");
+    }
+}
+
 static void end_refetch(struct repl *repl, const struct repli_refetch_result *result)
 {
     struct repli_heal *heal = repl->heal;
@@ -137,12 +162,8 @@ static void end_refetch(struct repl *repl, const struct repli_refetch_result *re
     schedule(repl);
     if (!fence)
         return;
-    if (result->progress.after > fence->progress.after) {
-        fence->failures = 0;
-        fence->is_blocked = false;
-    }
-    fence->progress = result->progress;
-    fence->is_released = fence->progress.after == fence->range.last;
+    if (result->has_advanced)
+        advance_fence(repl, fence, result);
     repl->stats.refetch_failures += result->rc != BASE_OK;
     if (result->rc != BASE_OK)
         defer(repl, fence, result->needs_scrub || result->rc == BASE_E_UNAVAILABLE,
@@ -153,8 +174,9 @@ static void start_refetch(struct repl *repl, struct repli_fence *fence)
 {
     struct repli_heal *heal = repl->heal;
     heal->current = fence->range;
-    heal->refetch = repli_refetch_start(repl, fence->range.table_id, fence->progress,
-                                        fence->range.last, end_refetch);
+    heal->refetch = repli_refetch_start(
+        repl, fence->range.table_id, &(struct base_key_range){fence->next, fence->range.keys.last},
+        end_refetch);
     heal->is_busy = heal->refetch != NULL;
     if (!heal->refetch)
         defer(repl, fence, false, false, "out of memory");
@@ -174,8 +196,9 @@ static void end_clear(struct repl_store_op *op)
     if (op->rc == BASE_OK && table)
         base_logf(repl->ports.log, BASE_LOG_INFO,
                   "table %.*s.%.*s: tokens [%" PRId64 ", %" PRId64 "] are healed",
-                  BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), range->first,
-                  range->last);
+                  BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
+                  base_key_bound_get_token(&range->keys.first),
+                  base_key_bound_get_token(&range->keys.last));
     else if (op->rc == BASE_OK && consequence)
         base_logf(repl->ports.log, BASE_LOG_WARN, "an SSTable was corrupt: %s", consequence);
     repli_fences_refresh(repl);
@@ -189,6 +212,7 @@ static void start_clear(struct repl *repl, const struct repli_fence *fence)
 {
     struct repli_heal *heal = repl->heal;
     heal->current = fence->range;
+    heal->current.keys = fence->clearing;
     heal->is_busy = true;
     heal->clear = (struct repl_store_op){
         .kind = REPL_STORE_CLEAR_FENCE, .done = end_clear, .fence = &heal->current, .ctx = repl};

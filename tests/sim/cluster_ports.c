@@ -412,8 +412,9 @@ static void store_carry_out(struct cluster_node *node, struct repl_store_op *op)
     case REPL_STORE_REPAIR_END:
         op->rc = store_repair(node, op);
         break;
+    case REPL_STORE_RAISE_FENCE:
     case REPL_STORE_CLEAR_FENCE:
-        op->rc = nodei_change_fence(node->store, op->fence, &op->err);
+        nodei_change_fence(node->store, op);
         break;
     case REPL_STORE_BLOCKS:
         op->rc = node->fs ? nodei_blocks_do(node->store, op->blocks, &op->err) : BASE_OK;

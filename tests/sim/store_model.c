@@ -323,7 +323,7 @@ static void op_corrupt(struct run *run)
         WORLD_OK(w, lsm_import_open(w->store, t->desc.id, &tokens, 1, &import, &w->err));
         WORLD_OK(w, lsm_import_take(w->store, import, base_buf_view(&piece), &w->err));
         WORLD_OK(w, lsm_import_commit(w->store, import, 0, &w->err));
-        WORLD_OK(w, lsm_fence_clear(w->store, t->desc.id, fence.id, &w->err));
+        WORLD_OK(w, lsm_fence_clear(w->store, t->desc.id, fence.id, NULL, &w->err));
     }
     base_buf_fini(&piece);
     w->gen.now_us = atomic_load(&w->clock.wall_us);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/compress.h"
+#include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
 #include "lsm/fence.h"
@@ -154,7 +155,7 @@ START_TEST(bad_block_fences_only_its_keys)
     ck_assert_uint_lt(readable, ROWS);
     ck_assert_uint_ge(readable, ROWS - BLOCK_ROWS_MAX);
     ck_assert_uint_eq(check_scan_is_fenced(), before);
-    ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL), BASE_E_BUSY);
+    ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL, NULL), BASE_E_BUSY);
     ck_assert_int_eq(scan(true, &before), BASE_E_BUSY);
     ck_assert_uint_eq(scrub(), 1);
     reopen();
@@ -197,12 +198,88 @@ START_TEST(healing_clears_only_the_loss_it_knew)
     OK(scan(true, &left));
     ck_assert_uint_ge(left, ROWS - BLOCK_ROWS_MAX);
     OK(lsm_fence_raise(w.s.store, STORE_T1, fence.last, fence.last, &w.s.err));
-    ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL), BASE_E_NOTFOUND);
+    ck_assert_int_eq(lsm_fence_clear(w.s.store, STORE_T1, fence.id, NULL, NULL), BASE_E_NOTFOUND);
     put_rows(10);
-    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &w.s.err));
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
     store_tables_die(&w, true);
     store_tables_open(&w);
     ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+END_TEST
+
+/* Returns the salvaged fence of one partition of many blocks, with a flipped bit in each of the
+ * `count` bytes from `offset` on. With `is_deleted`, an older range tombstone spans all rows. */
+static struct lsm_fence lose_wide_blocks(bool is_deleted, uint64_t offset, uint64_t count)
+{
+    static const uint8_t before[] = {BASE_KEY_BEFORE}, after[] = {BASE_KEY_AFTER};
+    const struct base_range_deletion range = {{before, 1}, {after, 1}, {5, INT32_MAX}};
+    struct base_buf pkey, row, mutations;
+    struct base_row_builder builder;
+    store_tables_init(&w, 1);
+    w.s.options.block_size = 512;
+    store_tables_open(&w);
+    base_buf_init(&pkey, 100);
+    base_buf_init(&row, 100);
+    base_buf_init(&mutations, 1 << 20);
+    OK(base_pkey_put(base_slice_str("wide"), &pkey));
+    OK(base_row_begin(&builder, &row, 10));
+    OK(base_row_put_value(&builder, 1, base_slice_str("value")));
+    base_row_end(&builder);
+    for (uint8_t i = 0; i < 200; i++) {
+        const uint8_t ckey[] = {BASE_KEY_NEXT, i, 1, BASE_KEY_AT};
+        const struct base_mutation_row_part part = {{ckey, sizeof ckey}, base_buf_view(&row)};
+        OK(base_mutation_put(&mutations, STORE_T1, base_buf_view(&pkey), BASE_DELETION_NONE,
+                             (struct base_slice){0}, &range, is_deleted && i == 0, &part, 1));
+    }
+    OK(lsm_write(w.s.store, base_buf_view(&mutations), 200, LSM_DURABLE_LOG, 0, &w.s.err));
+    base_buf_fini(&pkey);
+    base_buf_fini(&row);
+    base_buf_fini(&mutations);
+    store_tables_close(&w, 0);
+    sim_fs_walk(w.s.fs, note_path, ".sst");
+    for (uint64_t i = 0; i < count; i++)
+        ck_assert(sim_fs_flip(w.s.fs, path, offset + i, 3));
+    store_tables_open(&w);
+    OK(lsm_verify(w.s.store, STORE_T1, NULL, &(struct lsm_verify_report){0}, &w.s.err));
+    lsm_fences_salvage(w.s.store, STORE_T1);
+    settle();
+    reopen();
+    const struct lsm_fence fence = get_fence();
+    finish();
+    return fence;
+}
+
+/* Neighbouring blocks share no key. A range tombstone across them is lost between their rows,
+ * whichever of the two is unreadable. */
+START_TEST(fence_records_the_lost_keys)
+{
+    const bool is_deleted = _i;
+    const struct lsm_fence one = lose_wide_blocks(is_deleted, 400, 1);
+    struct lsm_fence next = one;
+    uint64_t offset = 400;
+    while (base_key_bound_compare(&next.keys.first, &one.keys.first) == 0)
+        next = lose_wide_blocks(is_deleted, offset += 40, 1);
+    ck_assert_int_eq(one.first, next.last);
+    ck_assert(base_key_range_touches(&one.keys, &next.keys));
+    ck_assert_int_eq(base_key_bound_compare(&one.keys.last, &next.keys.first) >= 0, is_deleted);
+    const struct lsm_fence both = lose_wide_blocks(is_deleted, 400, offset - 400 + 1);
+    ck_assert_mem_eq(&both.keys.first, &one.keys.first, sizeof both.keys.first);
+    ck_assert_mem_eq(&both.keys.last, &next.keys.last, sizeof both.keys.last);
+}
+END_TEST
+
+START_TEST(part_of_a_fence_is_cleared)
+{
+    const struct base_key_range middle = base_key_range_from_tokens(20, 29);
+    store_tables_init(&w, 1);
+    store_tables_open(&w);
+    OK(lsm_fence_raise(w.s.store, STORE_T1, 10, 39, &w.s.err));
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &middle, &w.s.err));
+    store_tables_die(&w, true);
+    store_tables_open(&w);
+    for (int64_t token = 0; token < 50; token++)
+        ck_assert_int_eq(lsm_is_fenced(w.s.store, STORE_T1, token, token), token / 10 % 2);
     finish();
 }
 END_TEST
@@ -325,7 +402,7 @@ START_TEST(clean_close_removes_cleared_fences_from_the_manifest)
     build_store(BASE_COMPRESS_LZ4);
     OK(lsm_fence_raise(w.s.store, STORE_T1, token, token, &w.s.err));
     ck_assert(manifest_has_token(token));
-    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &w.s.err));
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
     reopen();
     ck_assert(!manifest_has_token(token));
     finish();
@@ -365,7 +442,7 @@ START_TEST(fenced_tombstones_are_not_purged)
     OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
     OK(scan(true, &count));
     ck_assert_uint_eq(count, 1);
-    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, &w.s.err));
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
     OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
     ck_assert_uint_eq(store_sstables(&w), 0);
     finish();
@@ -505,6 +582,8 @@ int main(void)
     tcase_add_test(tcase, clean_close_removes_cleared_fences_from_the_manifest);
     tcase_add_test(tcase, export_finds_corruption_and_is_refused);
     tcase_add_test(tcase, fenced_tombstones_are_not_purged);
+    tcase_add_loop_test(tcase, fence_records_the_lost_keys, 0, 2);
+    tcase_add_test(tcase, part_of_a_fence_is_cleared);
     tcase_add_test(tcase, cleared_range_is_unrepaired);
     tcase_add_test(tcase, fences_are_bounded_and_hold_without_the_manifest);
     tcase_add_test(tcase, scrubber_keeps_its_rate_and_ignores_the_cache);

@@ -201,6 +201,103 @@ START_TEST(data_that_no_replica_has_stays_fenced)
 }
 END_TEST
 
+static void remove_sstable(size_t node)
+{
+    char path[CC_PATH_LEN];
+    struct base_err err;
+    ck_assert(cc_find_sstable(&w.nodes[node], wt_table->id, 0, path));
+    stop(node);
+    ck_ok(base_fs_remove(sim_fs_port(w.nodes[node].fs), path, &err), err);
+    restart(node);
+}
+
+static void ignore_loss(void *ctx, const struct lsm_fence *fence)
+{
+    (void)ctx;
+    (void)fence;
+}
+
+/* All replicas lose one block. Node 0 also loses another block, or the whole file. */
+START_TEST(only_the_common_loss_stays_fenced)
+{
+    struct lsm_fence fences[3];
+    struct base_err err;
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    is_wide = _i % 2;
+    put_rows(0, value, BASE_CL_ALL);
+    for (size_t node = 0; node < 3; node++)
+        flip(node, wt_table->id, 0, 50);
+    if (_i / 2)
+        remove_sstable(0);
+    else
+        corrupt(0, 20);
+    ck_assert(!heals());
+    for (size_t node = 0; node < 3; node++) {
+        ck_assert_uint_eq(lsm_fences_list(w.nodes[node].store, &fences[node], 1), 1);
+        ck_assert_mem_eq(&fences[node].keys, &fences[0].keys, sizeof fences[0].keys);
+        ck_assert(is_degraded(node, BASE_DEGRADED_HEALING_BLOCKED));
+    }
+    struct wt_look look;
+    read_partition(&look, 0, 0, BASE_CL_QUORUM);
+    err = look.read.outcome.err;
+    ck_assert(is_wide || count_read_errors(0, BASE_CL_QUORUM, &err) < ROWS / 4);
+    ck_assert_msg(err.code == BASE_E_CORRUPT && strstr(err.text, "scrub"), "%s", err.text);
+
+    ck_ok(lsm_scrub(w.nodes[0].store, wt_table->id, NULL, &(struct lsm_verify_report){0},
+                    ignore_loss, NULL, &err),
+          err);
+    ck_assert(heals());
+    ck_assert(count_rows(0) > ROWS * 3 / 4 && count_rows(0) < ROWS);
+    ck_assert_int_eq(count_rows(0), count_rows(1));
+    wt_end();
+}
+END_TEST
+
+/* Node 0 has lost every key, but no key is lost on both other nodes. */
+START_TEST(missing_file_heals_from_corrupt_replicas)
+{
+    start((struct wt_options){.nodes = 3, .rf = 3});
+    is_wide = _i;
+    put_rows(0, value, BASE_CL_ALL);
+    flip(1, wt_table->id, 0, 30);
+    flip(2, wt_table->id, 0, 70);
+    remove_sstable(0);
+    ck_assert(heals());
+    for (size_t node = 0; node < 3; node++)
+        ck_assert_int_eq(count_rows(node), ROWS);
+    wt_end();
+}
+END_TEST
+
+static bool has_fetched(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    (void)ctx;
+    return wt_stats(0)->refetch_bytes > 0;
+}
+
+/* Node 1 reports that it has node 0's lost keys, and loses them before they are fetched. */
+START_TEST(source_loses_more_during_the_refetch)
+{
+    struct lsm_fence fence;
+    struct base_err err;
+    start((struct wt_options){.nodes = 2, .rf = 2});
+    is_wide = true;
+    put_rows(0, value, BASE_CL_ALL);
+    for (size_t node = 0; node < 2; node++) {
+        w.nodes[node].repl->config.page_size_bytes = 4096;
+        w.nodes[node].repl->config.stream_bytes_s = 16384;
+        corrupt(node, node ? 50 : 90);
+    }
+    ck_assert(cluster_run_until(&w, has_fetched, NULL, 60 * CLUSTER_S));
+    ck_assert_uint_eq(lsm_fences_list(w.nodes[1].store, &fence, 1), 1);
+    ck_ok(lsm_fence_raise(w.nodes[1].store, wt_table->id, fence.first, fence.last, &err), err);
+    ck_assert(!heals());
+    ck_assert_uint_eq(wt_stats(0)->fences_healed, 0);
+    wt_end();
+}
+END_TEST
+
 /* Node 0 loses tombstones that the others have purged, but keeps the rows that they deleted. */
 START_TEST(deleted_rows_do_not_return)
 {
@@ -462,6 +559,9 @@ int main(void)
     tcase_add_test(tcase, needs_the_local_quorum_but_not_every_replica);
     tcase_add_loop_test(tcase, every_replica_is_corrupt, 0, 4);
     tcase_add_loop_test(tcase, data_that_no_replica_has_stays_fenced, 0, 2);
+    tcase_add_loop_test(tcase, only_the_common_loss_stays_fenced, 0, 4);
+    tcase_add_loop_test(tcase, missing_file_heals_from_corrupt_replicas, 0, 2);
+    tcase_add_test(tcase, source_loses_more_during_the_refetch);
     tcase_add_test(tcase, deleted_rows_do_not_return);
     tcase_add_test(tcase, readable_rows_are_kept);
     tcase_add_test(tcase, repair_succeeds_only_without_fences);
