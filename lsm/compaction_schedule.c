@@ -37,7 +37,7 @@ static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
         return INT64_MIN;
     int64_t ts_min = INT64_MAX;
     struct base_partition partition;
-    if (lsmi_mt_source_init(src, mt, &cmd, BASE_DELETION_NONE) &&
+    if (lsmi_mt_source_init(src, mt, &cmd) &&
         src->source.ops->partition(&src->source, &partition, NULL) == BASE_OK &&
         partition.pkey.len) {
         struct base_row_stats stats = {.ts_min = INT64_MAX,
@@ -307,7 +307,6 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .ctx = table,
         .gone = desc->gone,
         .gone_count = desc->gone_count,
-        .truncated_us = desc->truncated_us,
         .tokens = c->owned ? c->owned->tokens : NULL,
         .token_count = c->owned ? c->owned->count : 0,
     };
@@ -428,8 +427,7 @@ static struct lsmi_view *view_after(const struct lsmi_view *view, const struct l
             sstables[n++] = view->sstables[i];
     if (c->sstable)
         sstables[n++] = c->sstable;
-    struct lsmi_view *next =
-        lsmi_view_new(view->memtables, view->memtable_count, sstables, n, view->floor);
+    struct lsmi_view *next = lsmi_view_new(view->memtables, view->memtable_count, sstables, n);
     free(sstables);
     return next;
 }

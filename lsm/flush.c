@@ -57,7 +57,7 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
             memcpy(memtables + 1, view->memtables + kept,
                    (view->memtable_count - kept) * sizeof *memtables);
             next = lsmi_view_new(memtables, view->memtable_count + 1 - kept, view->sstables,
-                                 view->sstable_count, view->floor);
+                                 view->sstable_count);
             free(memtables);
         }
         if (next) {
@@ -258,7 +258,7 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
     if (!f->source)
         return base_err_no_memory(err, "flush");
     struct base_source *source = &f->source->source;
-    bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd, BASE_DELETION_NONE);
+    bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd);
     /* Through the merge, so that what a deletion in the same memtable shadows is not written. */
     struct base_merge_options options = {
         .keep_tombstones = true,
@@ -352,7 +352,7 @@ static struct lsmi_view *view_after(const struct lsmi_view *view, const struct l
             memcpy(sstables, view->sstables, m * sizeof *sstables);
         if (f->sstable)
             sstables[m++] = f->sstable;
-        next = lsmi_view_new(memtables, kept, sstables, m, view->floor);
+        next = lsmi_view_new(memtables, kept, sstables, m);
     }
     free(memtables);
     free(sstables);

@@ -188,8 +188,7 @@ static struct lsmi_view *view_after(const struct lsmi_view *view, const struct l
     memcpy(sstables + n, import->sstables, import->count * sizeof *sstables);
     n += import->count;
     qsort(sstables, n, sizeof *sstables, compare_ids);
-    struct lsmi_view *next =
-        lsmi_view_new(view->memtables, view->memtable_count, sstables, n, view->floor);
+    struct lsmi_view *next = lsmi_view_new(view->memtables, view->memtable_count, sstables, n);
     free(sstables);
     return next;
 }

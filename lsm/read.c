@@ -12,43 +12,6 @@
 
 #include <math.h>
 
-/* Puts a truncation under every partition of a source that may have older data: rare, so it may
- * allocate. */
-struct floored {
-    struct base_source source;
-    struct base_source *inner;
-    struct base_deletion floor;
-};
-
-/* The floor. */
-
-static int floored_partition(struct base_source *base, struct base_partition *out,
-                             struct base_err *err)
-{
-    struct floored *f = BASE_CONTAINER(base, struct floored, source);
-    int rc = f->inner->ops->partition(f->inner, out, err);
-    if (rc == BASE_OK && out->pkey.len)
-        out->deletion = base_deletion_max(out->deletion, f->floor);
-    return rc;
-}
-
-static int floored_next(struct base_source *base, struct base_item *out, struct base_err *err)
-{
-    struct floored *f = BASE_CONTAINER(base, struct floored, source);
-    return f->inner->ops->next(f->inner, out, err);
-}
-
-static void floored_close(struct base_source *base)
-{
-    struct floored *f = BASE_CONTAINER(base, struct floored, source);
-    f->inner->ops->close(f->inner);
-    free(f);
-}
-
-static const struct base_source_ops floored_ops = {floored_partition, floored_next, floored_close};
-
-/* The read. */
-
 static void unpin(struct lsmi_read *s)
 {
     if (!s->view)
@@ -190,24 +153,6 @@ static bool sstable_matters(struct lsm_sstable *sst, const struct base_read *cmd
     return !cmd->start_pkey.len || base_slice_compare(lsmi_sst_pkey_max(sst), cmd->start_pkey) >= 0;
 }
 
-/* Take a source over, under the table's floor if it may have something as old as that; closed on
- * failure. */
-static int source_add(struct lsmi_read *s, struct base_source *source, int64_t ts_min,
-                      struct base_err *err)
-{
-    if (!base_deletion_is_none(s->view->floor) && ts_min <= s->view->floor.ts) {
-        struct floored *f = malloc(sizeof *f);
-        if (!f) {
-            source->ops->close(source);
-            return base_err_no_memory(err, "read");
-        }
-        *f = (struct floored){{&floored_ops}, source, s->view->floor};
-        source = &f->source;
-    }
-    s->sources[s->source_count++] = source;
-    return BASE_OK;
-}
-
 static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *sst,
                        const struct base_read *cmd, struct base_err *err)
 {
@@ -216,7 +161,8 @@ static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *ss
     if (rc != BASE_OK)
         return rc;
     ++*used;
-    return source_add(s, &src->source, lsmi_sst_info(sst)->ts_min, err);
+    s->sources[s->source_count++] = &src->source;
+    return BASE_OK;
 }
 
 /* Choose and position this read's sources. On failure those that were opened are in s->sources. */
@@ -229,7 +175,7 @@ static int sources_open(struct lsmi_read *s, const struct base_read *cmd,
         if (lsmi_memtable_size(view->memtables[i]) == 0)
             continue;
         struct lsmi_mt_source *src = s->memtables[used];
-        if (!lsmi_mt_source_init_at(src, view->memtables[i], cmd, view->floor, seq ? seq[i] : NULL))
+        if (!lsmi_mt_source_init_at(src, view->memtables[i], cmd, seq ? seq[i] : NULL))
             continue;
         used++;
         s->sources[s->source_count++] = &src->source;
@@ -263,15 +209,14 @@ int lsmi_read_fill(struct lsmi_read *s, const struct base_read *cmd,
     int rc = stream_reserve(s, s->view->memtable_count, s->view->sstable_count, extra_count, err);
     if (rc == BASE_OK)
         rc = sources_open(s, cmd, seq, err);
-    size_t taken = 0;
-    for (; rc == BASE_OK && taken < extra_count; taken++)
-        rc = source_add(s, extra[taken], INT64_MIN, err);
     if (rc != BASE_OK) {
         close_all(s->sources, s->source_count);
-        close_all(extra + taken, extra_count - taken);
+        close_all(extra, extra_count);
         s->source_count = 0;
         return rc;
     }
+    for (size_t i = 0; i < extra_count; i++)
+        s->sources[s->source_count++] = extra[i];
     rc = s->merge ? base_merge_reopen(s->merge, s->sources, s->source_count, &s->options, err)
                   : base_merge_open(s->sources, s->source_count, &s->options, &s->merge, err);
     if (rc != BASE_OK)

@@ -42,7 +42,6 @@ struct lsm_table_desc lsm_table_desc(struct base_uuid id, const char *name)
         .bloom_fp_chance = 0.01,
         .compressor = BASE_COMPRESS_LZ4,
         .compaction_enabled = true,
-        .truncated_us = INT64_MIN,
     };
     lsm_compaction_from(&(struct base_options){0}, &desc.compaction);
     return desc;

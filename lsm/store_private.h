@@ -50,7 +50,6 @@ enum { LSMI_PATH_MAX = 4096, LSMI_STEP_BYTES = 1 << 20 };
 struct lsmi_view {
     atomic_int refs;
     size_t memtable_count, sstable_count;
-    struct base_deletion floor;       /* truncation: everything at or before it is gone */
     struct lsmi_memtable **memtables; /* the newest first; [0] takes the writes */
     struct lsm_sstable **sstables;    /* ascending by id */
 };
@@ -324,8 +323,7 @@ struct lsmi_view *lsmi_view_acquire(struct lsm_table *table);
 void lsmi_view_release(struct lsmi_view *view);
 /* A view of these (references are added); NULL when out of memory. */
 struct lsmi_view *lsmi_view_new(struct lsmi_memtable *const *memtables, size_t memtable_count,
-                                struct lsm_sstable *const *sstables, size_t sstable_count,
-                                struct base_deletion floor);
+                                struct lsm_sstable *const *sstables, size_t sstable_count);
 /* Put `view` in place; the old one's reference is the caller's to release. Under table->lock. */
 struct lsmi_view *lsmi_view_swap(struct lsm_table *table, struct lsmi_view *view);
 void lsmi_table_release(struct lsm_table *table);

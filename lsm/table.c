@@ -20,16 +20,14 @@
 /* Views. */
 
 struct lsmi_view *lsmi_view_new(struct lsmi_memtable *const *memtables, size_t memtable_count,
-                                struct lsm_sstable *const *sstables, size_t sstable_count,
-                                struct base_deletion floor)
+                                struct lsm_sstable *const *sstables, size_t sstable_count)
 {
     BASE_ASSERT(memtable_count >= 1);
     struct lsmi_view *view =
         malloc(sizeof *view + (memtable_count + sstable_count) * sizeof(void *));
     if (!view)
         return NULL;
-    *view = (struct lsmi_view){
-        .memtable_count = memtable_count, .sstable_count = sstable_count, .floor = floor};
+    *view = (struct lsmi_view){.memtable_count = memtable_count, .sstable_count = sstable_count};
     atomic_init(&view->refs, 1);
     view->memtables = (struct lsmi_memtable **)(void *)(view + 1);
     view->sstables = (struct lsm_sstable **)(void *)(view->memtables + memtable_count);
@@ -112,13 +110,6 @@ void lsmi_desc_release(struct lsmi_desc *desc)
     base_indexer_release(desc->desc.indexer);
     base_arena_fini(&desc->arena);
     free(desc);
-}
-
-static struct base_deletion floor_of(const struct lsm_table_desc *desc)
-{
-    if (desc->truncated_us == INT64_MIN)
-        return BASE_DELETION_NONE;
-    return (struct base_deletion){desc->truncated_us, desc->truncated_us / 1000000};
 }
 
 /* The map of tables. */
@@ -333,7 +324,7 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     table->memtable =
         lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes, desc->indexer);
     if (table->desc && table->memtable)
-        table->view = lsmi_view_new(&table->memtable, 1, sstables, sstable_count, floor_of(desc));
+        table->view = lsmi_view_new(&table->memtable, 1, sstables, sstable_count);
     lsmi_memtable_release(table->memtable); /* the view keeps it */
     if (!table->view) {
         lsmi_table_release(table);
@@ -415,29 +406,18 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     struct lsm_store *store = table->store;
     if (!base_uuid_equal(table->id, desc->id))
         return base_err_set(err, BASE_E_INVALID, "alter table %s: a different id", desc->name);
-    struct lsmi_desc *next = desc_new(desc), *old = NULL;
+    struct lsmi_desc *next = desc_new(desc);
     if (!next)
         return base_err_set(err, BASE_E_NOMEM, "alter table %s: out of memory", desc->name);
     pthread_mutex_lock(&store->manifest_lock);
     lsmi_lock_exclusive(store);
-    struct lsmi_view *view =
-        lsmi_view_new(table->view->memtables, table->view->memtable_count, table->view->sstables,
-                      table->view->sstable_count, floor_of(desc));
-    if (view) {
-        pthread_mutex_lock(&table->lock);
-        old = table->desc;
-        table->desc = next;
-        view = lsmi_view_swap(table, view);
-        pthread_mutex_unlock(&table->lock);
-    }
+    pthread_mutex_lock(&table->lock);
+    struct lsmi_desc *old = table->desc;
+    table->desc = next;
+    pthread_mutex_unlock(&table->lock);
     lsmi_unlock_exclusive(store);
-    int rc = old ? alter_indexes(table, old->desc.indexer, desc->indexer, err) : BASE_OK;
+    int rc = alter_indexes(table, old->desc.indexer, desc->indexer, err);
     pthread_mutex_unlock(&store->manifest_lock);
-    if (!old) {
-        lsmi_desc_release(next);
-        return base_err_set(err, BASE_E_NOMEM, "alter table %s: out of memory", desc->name);
-    }
-    lsmi_view_release(view);
     lsmi_desc_release(old);
     lsmi_compact_poke(table);
     lsmi_index_poke(table);
@@ -528,7 +508,7 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
     else if (from < upto) /* written since the call began */
         upto = from;
     int rc = truncate_edit(table, view, upto, edit);
-    struct lsmi_view *next = lsmi_view_new(view->memtables, 1, NULL, 0, view->floor);
+    struct lsmi_view *next = lsmi_view_new(view->memtables, 1, NULL, 0);
     lsmi_unlock_exclusive(store);
     if (rc != BASE_OK || !next)
         rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
@@ -562,7 +542,7 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     struct lsm_store *store = table->store;
     struct lsmi_memtable *empty = lsmi_memtable_new_indexed(LSMI_SHARDS_MAX, &store->memtable_bytes,
                                                             table->desc->desc.indexer);
-    struct lsmi_view *view = empty ? lsmi_view_new(&empty, 1, NULL, 0, table->view->floor) : NULL;
+    struct lsmi_view *view = empty ? lsmi_view_new(&empty, 1, NULL, 0) : NULL;
     lsmi_memtable_release(empty); /* the view keeps it */
     if (!view)
         return base_err_no_memory(err, "truncate");

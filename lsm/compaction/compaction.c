@@ -23,35 +23,13 @@ struct lsmi_compaction {
     size_t input_count;
     const struct lsmi_walk *salvage; /* not NULL: it is read instead of `sources` */
     struct base_read all;
-    int64_t truncated_us;            /* INT64_MIN: nothing in the inputs is under a truncation */
     const struct lsm_tokens *tokens; /* NULL: all; those behind the partition at hand are gone */
     size_t token_count;
     struct lsmi_sink *beside;
     bool in_partition, ended; /* ended: only the indexes, then the writer are to be finished */
-    struct base_buf pruned, static_pruned;
-    uint64_t size_bytes; /* of the inputs' data sections */
+    uint64_t size_bytes;      /* of the inputs' data sections */
     struct lsm_sstable_info info;
 };
-
-/* What goes besides merging. */
-
-static struct base_deletion after_truncation(const struct lsmi_compaction *c,
-                                             struct base_deletion d)
-{
-    return d.ts <= c->truncated_us ? BASE_DELETION_NONE : d;
-}
-
-/* *row becomes what the truncation has left, in `out`, or stays as it was; empty when nothing
- * is. */
-static int prune(const struct lsmi_compaction *c, struct base_slice *row, struct base_buf *out)
-{
-    if (c->truncated_us == INT64_MIN || row->len == 0)
-        return BASE_OK;
-    base_buf_reset(out);
-    int rc = base_row_merge(row, 1, (struct base_deletion){c->truncated_us, 0}, out);
-    *row = base_buf_view(out);
-    return rc;
-}
 
 /* Steps. */
 
@@ -84,9 +62,6 @@ static int take_partition(struct lsmi_compaction *c, size_t *moved, bool *end, s
     if (*end || !belongs(c, p.pkey))
         return BASE_OK;
     *moved += p.pkey.len + p.static_row.len;
-    p.deletion = after_truncation(c, p.deletion);
-    if ((rc = prune(c, &p.static_row, &c->static_pruned)))
-        return fail(rc, err);
     c->in_partition = true;
     if (c->beside && (rc = c->beside->partition(c->beside, &p, err)))
         return rc;
@@ -103,17 +78,6 @@ static int take_item(struct lsmi_compaction *c, size_t *moved, struct base_err *
     if (item.kind == BASE_ITEM_END) {
         c->in_partition = false;
         return BASE_OK;
-    }
-    if (item.kind == BASE_ITEM_MARKER) {
-        item.before = after_truncation(c, item.before);
-        item.after = after_truncation(c, item.after);
-        if (base_deletion_equal(item.before, item.after))
-            return BASE_OK;
-    } else {
-        if ((rc = prune(c, &item.row, &c->pruned)))
-            return fail(rc, err);
-        if (item.row.len == 0)
-            return BASE_OK;
     }
     if (c->beside && (rc = c->beside->item(c->beside, &item, err)))
         return rc;
@@ -202,14 +166,11 @@ static void look_at_inputs(struct lsmi_compaction *c, const struct lsmi_compacti
                            struct lsmi_sst_params *out)
 {
     uint64_t partitions = 0;
-    int64_t ts_min = INT64_MAX;
     for (size_t i = 0; i < config->input_count; i++) {
         const struct lsm_sstable *sst = config->inputs[i];
         partitions += sst->info.partition_count;
-        ts_min = sst->info.ts_min < ts_min ? sst->info.ts_min : ts_min;
         c->size_bytes += sst->footer.index_offset;
     }
-    c->truncated_us = ts_min <= config->truncated_us ? config->truncated_us : INT64_MIN;
     if (out->partition_count_hint == 0)
         out->partition_count_hint = partitions;
 }
@@ -222,8 +183,6 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
     if (!c)
         return fail(BASE_E_NOMEM, err);
     struct lsmi_sst_params params = config->out;
-    base_buf_init(&c->pruned, (size_t)1 << 31);
-    base_buf_init(&c->static_pruned, (size_t)1 << 31);
     c->all = BASE_READ_INIT;
     c->all.slices = base_slices_all;
     c->input_count = config->input_count;
@@ -271,8 +230,6 @@ void lsmi_compaction_close(struct lsmi_compaction *c)
     for (size_t i = 0; c->sources && i < c->input_count; i++)
         lsmi_sst_source_fini(&c->sources[i]);
     lsmi_sst_writer_abort(c->writer);
-    base_buf_fini(&c->pruned);
-    base_buf_fini(&c->static_pruned);
     free(c->sources);
     free(c);
 }

@@ -28,7 +28,6 @@ struct lsmi_compaction_config {
     void *ctx;
     const struct base_gone_column *gone; /* stays until close */
     size_t gone_count;
-    int64_t truncated_us;
     /* only partitions of these tokens are kept; NULL: all. They stay until close */
     const struct lsm_tokens *tokens;
     size_t token_count;

@@ -36,7 +36,6 @@ struct lsm_table_desc {
     struct lsm_compaction compaction;
     const struct base_gone_column *gone; /* columns that were dropped, by id; copied */
     size_t gone_count;
-    int64_t truncated_us; /* data with ts <= this are gone; INT64_MIN: never truncated */
     /* of its secondary indexes, or NULL; the store takes references of its own */
     struct base_indexer *indexer;
 };

@@ -296,7 +296,6 @@ static int merge_open(struct lsmi_index_build *b, struct part *part, struct base
         .input_count = part->run_count,
         .now_s = INT64_MIN,
         .gc_before_s = INT64_MIN,
-        .truncated_us = INT64_MIN,
     };
     return lsmi_compaction_open(&config, &part->merge, err);
 }

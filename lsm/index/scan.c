@@ -131,8 +131,7 @@ static int source_open(struct lsmi_index_scan *s, struct base_err *err)
 {
     const struct lsmi_index_scan_config *config = &s->config;
     if (config->memtable) {
-        if (lsmi_mt_source_init_at(&s->mt, config->memtable, &s->cmd, BASE_DELETION_NONE,
-                                   config->seq))
+        if (lsmi_mt_source_init_at(&s->mt, config->memtable, &s->cmd, config->seq))
             s->source = &s->mt.source;
         return BASE_OK;
     }

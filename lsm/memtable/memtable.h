@@ -62,7 +62,6 @@ struct lsmi_mt_shard {
     struct lsmi_btree partitions;
     _Atomic uint64_t seq; /* of the last whole mutation */
     uint64_t row_count;
-    int64_t ts_min;                  /* no cell or row is older; INT64_MAX: none yet */
     struct base_buf scratch;         /* merged rows on their way to the arena */
     struct lsmi_mt_undo *undo;       /* overlays only: the newest change first */
     struct lsmi_mt_indexes *indexes; /* NULL: none */
@@ -140,8 +139,6 @@ struct lsmi_mt_source {
     struct lsmi_btree_cursor part_cursor;
     uint32_t part_count; /* of the shard's tree when part_cursor was good */
     struct base_partition head;
-    struct base_deletion deletion_floor; /* truncation: the least partition deletion */
-    struct base_deletion head_floor;     /* the same, or none where the shard has nothing so old */
     /* the partition's range deletions, as markers */
     struct base_arena arena;
     struct base_marker *markers;
@@ -163,14 +160,12 @@ struct lsmi_mt_source {
     } page[LSMI_PAGE_ROWS];
 };
 /* Position it. False: the memtable has nothing for the command; the source needs no close. `src`
- * must be zero at its first use; its memory is kept from one use to the next, until fini. `floor`:
- * a deletion that every partition has at least (a truncation), or none. */
+ * must be zero at its first use; its memory is kept from one use to the next, until fini. */
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                         const struct base_read *cmd, struct base_deletion floor);
+                         const struct base_read *cmd);
 /* The same, of the moment at which lsmi_memtable_seq noted `seq`. */
 bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                            const struct base_read *cmd, struct base_deletion floor,
-                            const uint64_t seq[LSMI_SHARDS_MAX]);
+                            const struct base_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
 void lsmi_memtable_seq(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX]);
 void lsmi_mt_source_fini(struct lsmi_mt_source *src);
 

@@ -121,7 +121,7 @@ int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
     src->source.ops = &overlay_ops;
     src->mt = lsmi_memtable_acquire(memtable);
     memset(&src->inner, 0, offsetof(struct lsmi_mt_source, page));
-    if (!lsmi_mt_source_init(&src->inner, src->mt, cmd, BASE_DELETION_NONE))
+    if (!lsmi_mt_source_init(&src->inner, src->mt, cmd))
         src->inner.source.ops->close(&src->inner.source); /* an empty source */
     *out = &src->source;
     return BASE_OK;

@@ -288,13 +288,8 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
 {
     uint64_t seq = src->seq[src->shard];
     src->part = part;
-    /* A truncation long past concerns no row here, and rows without a deletion over them are read
-     * faster. */
-    src->head_floor = src->mt->shards[src->shard].ts_min <= src->deletion_floor.ts
-                          ? src->deletion_floor
-                          : BASE_DELETION_NONE;
-    src->head =
-        (struct base_partition){.pkey = lsmi_btree_key(&part->item), .deletion = src->head_floor};
+    src->head = (struct base_partition){.pkey = lsmi_btree_key(&part->item),
+                                        .deletion = BASE_DELETION_NONE};
     src->slice = 0;
     src->state = LSMI_MT_SLICE_ENTER;
     src->marker_count = 0;
@@ -303,11 +298,8 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
     *runs = NULL;
     if (part->extra) {
         const struct lsmi_version *version = version_at(part->extra->deletion, seq);
-        if (version) {
-            struct base_deletion deletion;
-            memcpy(&deletion, version->bytes, sizeof deletion);
-            src->head.deletion = base_deletion_max(src->head.deletion, deletion);
-        }
+        if (version)
+            memcpy(&src->head.deletion, version->bytes, sizeof src->head.deletion);
         version = version_at(part->extra->static_row, seq);
         if (version)
             src->head.static_row = base_slice(version->bytes, version->len);
@@ -337,8 +329,8 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
         if (rc != BASE_OK)
             return rc;
     }
-    bool head = src->head.static_row.len || src->marker_count ||
-                !base_deletion_equal(src->head.deletion, src->head_floor);
+    bool head =
+        src->head.static_row.len || src->marker_count || !base_deletion_is_none(src->head.deletion);
     while (!head && slices->count && src->page_count == 0 && src->slice + 1 < slices->count) {
         src->slice++;
         shard_lock(src);
@@ -427,21 +419,19 @@ void lsmi_memtable_seq(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX])
 }
 
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                         const struct base_read *cmd, struct base_deletion floor)
+                         const struct base_read *cmd)
 {
-    return lsmi_mt_source_init_at(src, mt, cmd, floor, NULL);
+    return lsmi_mt_source_init_at(src, mt, cmd, NULL);
 }
 
 bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                            const struct base_read *cmd, struct base_deletion floor,
-                            const uint64_t seq[LSMI_SHARDS_MAX])
+                            const struct base_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX])
 {
     src->source.ops = &source_ops;
     src->mt = mt;
     src->cmd = cmd;
     src->part = NULL;
     src->exhausted = src->ready = src->failed = false;
-    src->deletion_floor = floor;
     src->state = LSMI_MT_SLICE_ENTER;
     if (!src->arena.chunk_size)
         base_arena_init(&src->arena);

@@ -129,7 +129,7 @@ void lsmi_sst_source_fini(struct lsmi_sst_source *src);
 /* Merge `inputs` of one table into one new SSTable at params->path. Purge: tombstones go when older
  * than gc_before_s and no source outside the inputs can hold older data for the partition:
  * `overlap_ts` answers with the smallest timestamp that data outside may have for this pkey
- * (INT64_MAX: none). Cells of dropped columns and data under truncation go. Each step moves at most
+ * (INT64_MAX: none). Cells of dropped columns go. Each step moves at most
  * step_bytes. */
 
 #endif

@@ -141,7 +141,6 @@ void nodei_table_desc(const struct base_table *table, char *name_text, struct ls
         .compaction_enabled = storage.compaction_enabled,
         .gone = table->gone,
         .gone_count = table->dropped_count,
-        .truncated_us = INT64_MIN,
     };
     lsm_compaction_from(&o->compaction, &out->compaction);
 }

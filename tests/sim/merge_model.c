@@ -111,7 +111,6 @@ static void compact(struct run *run, bool all)
         .gc_before_s = now_s - w->tables[1].desc.gc_grace_s,
         .overlap_ts = overlap_ts,
         .ctx = &outside,
-        .truncated_us = INT64_MIN,
     };
     WORLD_OK(w, lsmi_compaction_open(&config, &c, &w->err));
     for (bool done = false; !done;)

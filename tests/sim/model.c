@@ -55,7 +55,6 @@ struct m_table {
     LIST(struct m_partition *) partitions;
     struct base_gone_column gone[16];
     size_t gone_count;
-    int64_t truncated_us;
 };
 struct m_touch {
     uint64_t seq;
@@ -155,7 +154,6 @@ struct m_table *model_table_add(struct model *model, struct base_uuid id)
     struct m_table *table = calloc(1, sizeof *table);
     BASE_ASSERT(table);
     table->id = id;
-    table->truncated_us = INT64_MIN;
     PUSH(model->tables, table);
     return table;
 }
@@ -200,11 +198,6 @@ void model_table_truncate(struct model *model, struct m_table *table)
 {
     journal_forget(model, table);
     table_clear(table);
-}
-
-void model_table_set_truncated(struct m_table *table, int64_t truncated_us)
-{
-    table->truncated_us = truncated_us;
 }
 
 void model_table_set_gone(struct m_table *table, const struct base_gone_column *gone, size_t n)
@@ -507,7 +500,6 @@ static bool row_eval(const struct model *model, const struct m_table *table,
     for (size_t i = 0; i < row->deletions.count; i++)
         covering =
             row->deletions.items[i].d.ts > covering ? row->deletions.items[i].d.ts : covering;
-    covering = table->truncated_us > covering ? table->truncated_us : covering;
     const struct m_live *live = NULL;
     for (size_t i = 0; i < row->lives.count; i++)
         if (!live || live_beats(&row->lives.items[i], live))

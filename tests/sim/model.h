@@ -71,7 +71,6 @@ struct m_table *model_table_add(struct model *model, struct base_uuid id);
 void model_table_remove(struct model *model, struct m_table *table);
 struct m_table *model_table_find(struct model *model, struct base_uuid id);
 void model_table_truncate(struct model *model, struct m_table *table);
-void model_table_set_truncated(struct m_table *table, int64_t truncated_us);
 void model_table_set_gone(struct m_table *table, const struct base_gone_column *gone, size_t n);
 
 /* seq must not be smaller than that of any earlier call. */

@@ -187,11 +187,6 @@ static void op_alter(struct run *run)
         };
         t->desc.gone_count++;
         model_table_set_gone(t->model, t->gone, t->desc.gone_count);
-    } else {
-        int64_t truncated_us = w->gen.now_us - (int64_t)rng_below(&w->rng, 10000000);
-        if (truncated_us > t->desc.truncated_us) /* never back: what is gone is gone */
-            t->desc.truncated_us = truncated_us;
-        model_table_set_truncated(t->model, t->desc.truncated_us);
     }
     *lsm_compaction_option(&t->desc.compaction, "min_threshold") =
         (double)rng_between(&w->rng, 2, 4);

@@ -317,43 +317,6 @@ START_TEST(test_back_pressure)
 }
 END_TEST
 
-/* Data up to the truncation time of the description are gone, wherever they are and whenever they
- * come. */
-START_TEST(test_truncated_us)
-{
-    struct store_tables w;
-    store_tables_init(&w, 14);
-    store_tables_open(&w);
-    for (int round = 0; round < 2; round++) { /* both in an SSTable and in the memtable */
-        for (uint64_t k = 0; k < 40; k++)
-            store_put(&w, k + 100 * (uint64_t)round, k % 2 ? 5 : 50, "v");
-        if (round == 0)
-            ck_ok(lsm_flush(w.s.store, NULL, NULL, &w.s.err), w.s.err);
-    }
-    ck_assert_uint_eq(store_count(&w, w.table), 80);
-    struct lsm_table_desc desc = store_table(STORE_T1);
-    desc.truncated_us = 10;
-    ck_ok(lsm_table_alter(w.table, &desc, &w.s.err), w.s.err);
-    store_put(&w, 300, 9, "too late");
-    for (int round = 0; round < 3; round++) {
-        ck_assert_uint_eq(store_count(&w, w.table), 40);
-        ck_assert_str_eq(store_get(&w, 1), "");
-        ck_assert_str_eq(store_get(&w, 101), "");
-        ck_assert_str_eq(store_get(&w, 2), "v");
-        ck_assert_str_eq(store_get(&w, 300), "");
-        if (round == 0)
-            ck_ok(lsm_flush(w.s.store, NULL, NULL, &w.s.err), w.s.err);
-        else
-            ck_ok(lsm_compact(w.s.store, NULL, NULL, &w.s.err), w.s.err);
-    }
-    struct lsm_table_stats stats;
-    lsm_table_get_stats(w.table, &stats);
-    ck_assert_uint_eq(stats.row_count_estimate, 40);
-    store_tables_close(&w, 0);
-    store_tables_fini(&w);
-}
-END_TEST
-
 START_TEST(test_close_busy)
 {
     struct store_tables w;
@@ -474,7 +437,6 @@ int main(void)
     tcase_add_test(tc, test_back_pressure);
     tcase_add_test(tc, test_unlogged);
     tcase_add_test(tc, test_dies_after_replay);
-    tcase_add_test(tc, test_truncated_us);
     tcase_add_test(tc, test_close_busy);
     tcase_add_test(tc, test_may_wait);
     suite_add_tcase(suite, tc);

@@ -204,17 +204,16 @@ START_TEST(test_truncated_and_dropped)
     uint64_t export = open_export(&a, &everything);
     ck_ok(lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err), b.s.err);
     ck_ok(carry(&a, export, &b, import, &b.s.err), b.s.err);
-    struct lsm_table_desc desc = store_table(STORE_T1);
-    desc.truncated_us = 15;
-    ck_ok(lsm_table_alter(b.table, &desc, &b.s.err), b.s.err);
+    lsm_table_set_truncated_epoch(b.table, 2);
     ck_ok(lsm_table_truncate(b.table, &b.s.err), b.s.err);
-    ck_ok(lsm_import_commit(b.s.store, import, 0, &b.s.err), b.s.err);
+    ck_fails(lsm_import_commit(b.s.store, import, 1, &b.s.err), BASE_E_STALE, b.s.err);
+    lsm_import_close(b.s.store, import);
     ck_assert_uint_eq(store_count(&b, b.table), 0);
     ck_ok(lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err), b.s.err);
     ck_ok(carry(&a, export, &b, import, &b.s.err), b.s.err);
     ck_ok(lsm_table_drop(a.s.store, a.table, &a.s.err), a.s.err);
     ck_ok(lsm_table_drop(b.s.store, b.table, &b.s.err), b.s.err);
-    ck_fails(lsm_import_commit(b.s.store, import, 0, &b.s.err), BASE_E_NOTFOUND, b.s.err);
+    ck_fails(lsm_import_commit(b.s.store, import, 2, &b.s.err), BASE_E_NOTFOUND, b.s.err);
     /* the exporter's is still read */
     struct base_buf piece, next;
     base_buf_init(&piece, 1 << 24);

@@ -65,7 +65,6 @@ static struct lsmi_compaction_config config_of(struct world *w)
         .input_count = INPUTS,
         .now_s = NOW,
         .gc_before_s = INT64_MIN,
-        .truncated_us = INT64_MIN,
     };
 }
 
@@ -238,9 +237,8 @@ static void put(struct base_buf *out, const char *kind, int64_t ts, struct base_
     ck_assert_int_eq(base_buf_printf(out, "\n"), BASE_OK);
 }
 
-/* Everything in a table, cell by cell, but what the two limits hide. */
-static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, int64_t truncated_us,
-                       struct base_buf *out)
+/* Everything in a table, cell by cell, but what the dropped column hides. */
+static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, struct base_buf *out)
 {
     struct base_err err;
     struct base_read all = BASE_READ_INIT;
@@ -255,7 +253,7 @@ static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, int64_t trun
         ck_ok(src->ops->partition(src, &p, &err), err);
         if (p.pkey.len == 0)
             break;
-        if (p.deletion.ts > truncated_us)
+        if (p.deletion.ts > INT64_MIN)
             put(out, "partition", p.deletion.ts, p.pkey);
         struct base_slice row = p.static_row, key = p.pkey;
         for (;;) {
@@ -263,14 +261,13 @@ static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, int64_t trun
             struct base_cell cell;
             if (row.len) {
                 ck_assert(base_row_decode(row, &decoded));
-                if (base_row_liveness_ts(&decoded) > truncated_us)
+                if (base_row_liveness_ts(&decoded) > INT64_MIN)
                     put(out, "liveness", decoded.row_ts, key);
-                if (decoded.deletion.ts > truncated_us)
+                if (decoded.deletion.ts > INT64_MIN)
                     put(out, "deletion", decoded.deletion.ts, key);
                 struct base_cells it = base_cells_begin(&decoded);
                 while (base_cells_next(&it, &cell) > 0)
-                    if (cell.ts > truncated_us &&
-                        !(cell.column == DROPPED_COLUMN && cell.ts <= dropped_us))
+                    if (!(cell.column == DROPPED_COLUMN && cell.ts <= dropped_us))
                         put(out, "cell", cell.ts, cell.value);
             }
             ck_ok(src->ops->next(src, &item, &err), err);
@@ -278,11 +275,9 @@ static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, int64_t trun
                 break;
             row = item.row;
             key = item.ckey;
-            int64_t before = item.before.ts > truncated_us ? item.before.ts : INT64_MIN;
-            int64_t after = item.after.ts > truncated_us ? item.after.ts : INT64_MIN;
-            if (item.kind == BASE_ITEM_MARKER && before != after) {
-                put(out, "before", before, key);
-                put(out, "after", after, key);
+            if (item.kind == BASE_ITEM_MARKER && item.before.ts != item.after.ts) {
+                put(out, "before", item.before.ts, key);
+                put(out, "after", item.after.ts, key);
             }
         }
     }
@@ -290,27 +285,24 @@ static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, int64_t trun
     lsmi_sst_source_fini(&stream);
 }
 
-START_TEST(dropped_and_truncated_go)
+START_TEST(dropped_columns_go)
 {
     struct world w;
-    world_init(&w, 40 + (uint64_t)_i);
+    world_init(&w, 40);
     struct lsmi_compaction_config config = config_of(&w);
     struct lsm_sstable *plain = compact(&w, &config, 1 << 20);
-    int64_t dropped_us = _i == 1 ? INT64_MIN : 500000, truncated_us = _i == 0 ? INT64_MIN : 300000;
+    int64_t dropped_us = 500000;
     struct base_gone_column gone[] = {{.id = DROPPED_COLUMN, .ts_max = dropped_us},
                                       {.id = 77, .ts_max = 9999999}};
     config.out.path = "pruned.sst";
     config.gone = gone;
     config.gone_count = 2;
-    config.truncated_us = truncated_us;
     struct lsm_sstable *pruned = compact(&w, &config, 1 << 20);
     struct base_buf expected, got, all;
-    dump_cells(plain, dropped_us, truncated_us, &expected);
-    dump_cells(pruned, INT64_MIN, INT64_MIN, &got);
-    dump_cells(plain, INT64_MIN, INT64_MIN, &all);
+    dump_cells(plain, dropped_us, &expected);
+    dump_cells(pruned, INT64_MIN, &got);
+    dump_cells(plain, INT64_MIN, &all);
     ck_assert_uint_lt(expected.len, all.len); /* something was there to be pruned */
-    if (truncated_us != INT64_MIN)
-        ck_assert_int_gt(lsmi_sst_info(pruned)->ts_min, truncated_us);
     base_buf_fini(&all);
     check_same(&expected, &got, "cells");
     lsmi_sst_release(plain);
@@ -324,7 +316,8 @@ START_TEST(nothing_left_leaves_no_file)
     struct world w;
     world_init(&w, 50);
     struct lsmi_compaction_config config = config_of(&w);
-    config.truncated_us = INT64_MAX - 1;
+    config.tokens = &(struct lsm_tokens){0, 1}; /* No partition has this token. */
+    config.token_count = 1;
     ck_assert_ptr_null(compact(&w, &config, 1000));
     world_fini(&w);
 }
@@ -375,7 +368,7 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, readers_see_no_difference, 0, 3);
     tcase_add_test(tc, tombstones_go_only_when_nothing_older_is_elsewhere);
-    tcase_add_loop_test(tc, dropped_and_truncated_go, 0, 3);
+    tcase_add_test(tc, dropped_columns_go);
     tcase_add_test(tc, nothing_left_leaves_no_file);
     tcase_add_loop_test(tc, giving_up_leaves_no_file, 0, 2);
     suite_add_tcase(suite, tc);

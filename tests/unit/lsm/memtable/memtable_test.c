@@ -198,7 +198,7 @@ static void compare(struct lsmi_memtable *mt, struct lsmi_mt_source *src, const 
     base_buf_init(&got, SIZE_MAX / 2);
     model_read(m, cmd, &expected);
     drop_bare(&expected); /* what is bare of content may be skipped or not */
-    if (lsmi_mt_source_init(src, mt, cmd, BASE_DELETION_NONE)) {
+    if (lsmi_mt_source_init(src, mt, cmd)) {
         ck_ok(source_dump(&src->source, &got, &err), err);
         src->source.ops->close(&src->source);
     }
@@ -391,7 +391,7 @@ START_TEST(test_snapshot)
         cmd.slices = slices_whole;
         cmd.reversed = reversed;
         struct lsmi_mt_source src = {0};
-        ck_assert(lsmi_mt_source_init(&src, mt, &cmd, BASE_DELETION_NONE));
+        ck_assert(lsmi_mt_source_init(&src, mt, &cmd));
         size_t partitions = 0, rows = 0;
         for (;; partitions++) {
             struct base_partition p;
@@ -482,7 +482,7 @@ START_TEST(test_threads)
         if (round % 10)
             cmd.pkey = base_buf_view(&pkey);
         struct base_partition p = {.pkey = {0}};
-        bool any = lsmi_mt_source_init(&src, mt, &cmd, BASE_DELETION_NONE);
+        bool any = lsmi_mt_source_init(&src, mt, &cmd);
         while (any) {
             ck_ok(src.source.ops->partition(&src.source, &p, &err), err);
             if (!p.pkey.len)

@@ -115,8 +115,7 @@ static int compact(const char *from, const char *to, struct base_err *err)
                                             .inputs = inputs,
                                             .input_count = 2,
                                             .now_s = 10,
-                                            .gc_before_s = INT64_MIN,
-                                            .truncated_us = INT64_MIN};
+                                            .gc_before_s = INT64_MIN};
     rc = lsmi_compaction_open(&config, &c, err);
     for (bool done = false; !rc && !done;)
         rc = lsmi_compaction_step(c, 4000, &done, &info, err);
