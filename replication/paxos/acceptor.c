@@ -307,6 +307,9 @@ static void show(struct repl *repl, struct repli_paxos_ask *ask, bool looks)
                                               .accepted = i->accepted,
                                               .written = i->written,
                                               .newest_us = BASE_TS_NONE};
+        ask->promise.is_partial = BASE_UNLIKELY(repl->is_abstaining) &&
+                                  repl_has(repl, REPL_FEATURE_FENCES) &&
+                                  !repli_paxos_may_vote(repl, i, false);
         if (i->accepted)
             rc = base_arena_copy(&ask->arena, i->value_bytes, &ask->promise.value);
     }

@@ -9,7 +9,8 @@ enum {
     WRITTEN = 0x04,
     LOOKED = 0x08,
     PAGES = 0x10,
-    SUMMARY = 0x20
+    SUMMARY = 0x20,
+    PARTIAL = 0x40
 };
 
 static int put_rows(struct base_buf *out, const struct repli_promise *p)
@@ -20,10 +21,11 @@ static int put_rows(struct base_buf *out, const struct repli_promise *p)
 
 int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
 {
-    int rc = base_buf_put_u8(
-        out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
-                       (p->written ? WRITTEN : 0) | (p->looked ? LOOKED : 0) |
-                       (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0)));
+    int rc =
+        base_buf_put_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
+                                       (p->written ? WRITTEN : 0) | (p->looked ? LOOKED : 0) |
+                                       (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0) |
+                                       (p->is_partial ? PARTIAL : 0)));
     if (rc == BASE_OK && !p->agreed)
         rc = base_buf_put_le64(out, p->ballot);
     if (rc == BASE_OK && !p->agreed)
@@ -62,7 +64,7 @@ bool repli_promise_get(struct base_slice answer, struct repli_promise *out)
     uint8_t flags;
     *out = (struct repli_promise){0};
     if (!base_get_u8(&in, &flags) ||
-        (flags & ~(AGREED | ACCEPTED | WRITTEN | LOOKED | PAGES | SUMMARY)))
+        (flags & ~(AGREED | ACCEPTED | WRITTEN | LOOKED | PAGES | SUMMARY | PARTIAL)))
         return false;
     out->agreed = flags & AGREED;
     out->looked = !out->agreed && (flags & LOOKED);
@@ -86,6 +88,7 @@ bool repli_promise_get(struct base_slice answer, struct repli_promise *out)
         !(base_get_bytes(&in, &out->summary) && repli_value_get(out->summary, &value)))
         return false;
     out->written = flags & WRITTEN;
+    out->is_partial = flags & PARTIAL;
     out->page = base_slice(in.p, base_reader_left(&in));
     return out->page.len == 0 || check_rows(out);
 }

@@ -138,6 +138,7 @@ enum {
 struct repli_promise {
     bool agreed;
     bool looked;       /* no promise, for it is another one's turn; but nothing is undecided */
+    bool is_partial;   /* the acceptor has lost state: it counts only if all replicas agree */
     uint64_t ballot;   /* no promise: the greatest that was given */
     uint64_t accepted; /* 0: nothing that is not known to be written by a majority */
     bool written;      /* … and it is written there */

@@ -162,18 +162,26 @@ bool repli_vote_written(const struct repli_vote *vote)
            vote->promise.accepted == vote->of->found;
 }
 
+/* The promises of acceptors that have lost state count only if all votes do. A majority of such
+ * acceptors would otherwise overlook a chosen value that an intact one holds (recovery.c). */
 static unsigned count_side(const struct repl *repl, const struct repli_poll *r,
                            const struct repli_need *need, const struct ring_set *side,
                            const struct base_slice *dc, repli_vote_counts *counts)
 {
-    unsigned n = 0;
+    unsigned voters = 0, counted = 0, partial = 0;
     for (size_t i = 0; i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
-        n += ring_set_has(side, vote->member) && counts(vote) &&
-             (dc ? base_slice_equal(r->placement->state->members[vote->member].dc, *dc)
-                 : repli_counts(repl, need, r->placement, r->range, side, vote->member));
+        if (!ring_set_has(side, vote->member) ||
+            !(dc ? base_slice_equal(r->placement->state->members[vote->member].dc, *dc)
+                 : repli_counts(repl, need, r->placement, r->range, side, vote->member)))
+            continue;
+        voters++;
+        if (counts(vote)) {
+            counted++;
+            partial += repli_vote_agreed(vote) && vote->promise.is_partial;
+        }
     }
-    return n;
+    return counted == voters ? counted : counted - partial;
 }
 
 static bool side_is_met(const struct repl *repl, const struct repli_poll *r,

@@ -13,7 +13,8 @@
  * 3. The fences are released when all members have.
  *
  * If the intact replicas of a partition are not a majority (replication factor 2, or several
- * losses), step 3 needs this node. It then votes in the rounds that complete earlier values.
+ * losses), step 3 needs this node. It then votes in the rounds that complete earlier values, but
+ * marks its promises as partial, so that such a round must hear every replica.
  *
  * If a partition has no other replica, a lost value may be a committed transaction of which no copy
  * exists. The loss then becomes a fence on the partition's own table, which only `scrub` lifts. */
@@ -139,7 +140,7 @@ static void record_status(struct repl *repl, struct peer *peer, uint64_t asked_n
     if (!peer->has_answered && ballot > part->floor)
         part->floor = ballot;
     peer->has_answered = true;
-    peer->is_settled = age_ns <= asked_ns - part->recovery->quiet_ns;
+    peer->is_settled |= age_ns <= asked_ns - part->recovery->quiet_ns;
 }
 
 static void assume_status(struct repl *repl, struct peer *peer, uint64_t asked_ns)
@@ -162,7 +163,8 @@ static void take_status(struct repl *repl, struct repli_call *call, int rc,
                   base_get_le64(reply->body.data + 9));
 }
 
-/* Returns whether the member has passed step 3, and asks it again if it has not. */
+/* Returns whether the member has passed step 3. It is asked again even then, because acceptors that
+ * abstain must agree on which replicas are intact, or each would wait for the other's vote. */
 static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_t member)
 {
     const struct repli_peer to = repli_member_peer(repl, member);
@@ -171,14 +173,14 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
         *peer = (struct peer){.call.done = take_status, .next = r->peers, .host_id = to.host_id};
         r->peers = peer;
     }
-    if (!peer || peer->is_settled || peer->call.pending || !repl_is_alive(repl, to.host_id))
+    if (!peer || peer->call.pending || !repl_is_alive(repl, to.host_id))
         return peer && peer->is_settled;
     if (repl_has(repl, REPL_FEATURE_FENCES))
         repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
                          (struct base_slice){0}, repl->config.read_timeout_ns);
     else
         assume_status(repl, peer, repli_now(repl));
-    return false;
+    return peer->is_settled;
 }
 
 static void end_recovery(struct repl_store_op *op)

@@ -7,6 +7,7 @@
  *     asked for when the one before has arrived. Who does not ask for IDLE_NS is forgotten.
  *  3. Pieces go out no faster than stream_bytes_s allows, with the pages of copies. */
 #include "base/clock.h"
+#include "base/row/read.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 #include "replication/streaming/blocks_format.h"
@@ -222,6 +223,15 @@ static bool has_rows(const struct repl *repl, const struct ring_placement *place
     return false;
 }
 
+/* Returns true if the rows may lack a chosen value that this node has forgotten. */
+static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
+                                 const struct repl_span *span)
+{
+    const struct base_read cmd = {
+        .table_id = table_id, .token_after = span->after, .token_upto = span->upto};
+    return repl->is_abstaining && !repl->decisions->may_read(repl, &cmd);
+}
+
 static int admit(struct repl *repl, struct task *task, const struct repli_blocks_request *request,
                  struct base_err *err)
 {
@@ -235,9 +245,14 @@ static int admit(struct repl *repl, struct task *task, const struct repli_blocks
     const struct ring_placement *placement = repl_placement(repl, keyspace);
     if (!placement)
         return base_err_no_memory(err, "a placement");
-    for (size_t i = 0; i < request->span_count; i++)
+    for (size_t i = 0; i < request->span_count; i++) {
         if (!has_rows(repl, placement, &request->spans[i]))
             return base_err_set(err, BASE_E_STALE, "this node is not read for all of these ranges");
+        if (has_lost_paxos_state(repl, table->id, &request->spans[i]))
+            return base_err_set(err, BASE_E_BUSY,
+                                "this node has lost Paxos state and hands over the range only when "
+                                "its other replicas are up and have completed all earlier rounds");
+    }
     size_t open = 0;
     for (const struct handout *h = repl->streaming->out->handouts; h; h = h->next)
         open++;

@@ -1,5 +1,6 @@
 /* Healing of corrupt replicas in the simulated cluster (decision 47). Hints and auto repair are
  * off, so nothing else can restore a row. */
+#include "ring/members.h"
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
@@ -478,20 +479,27 @@ END_TEST
 
 /* Paxos. */
 
-static int insert_if_absent(size_t coordinator, int k, const char *v)
+/* A timestamp of 0 is the coordinator's next one. */
+static void begin_insert(struct wt_write *write, size_t coordinator, int k, const char *v,
+                         int64_t ts)
 {
-    struct wt_write write;
-    wt_write_init(&write, BASE_CL_QUORUM);
-    wt_add(&write, coordinator, k, 1, v, 0);
-    struct base_reader in = base_reader(base_buf_view(&write.mutations));
+    wt_write_init(write, BASE_CL_QUORUM);
+    wt_add(write, coordinator, k, 1, v, ts);
+    struct base_reader in = base_reader(base_buf_view(&write->mutations));
     struct base_mutation m;
     struct base_slice ckey, row;
     ck_assert(base_mutation_decode(&in, &m) && base_mutation_row(&m.rows, &ckey, &row));
-    ck_assert_int_eq(base_buf_put_varint(&write.condition, 1), BASE_OK);
-    ck_assert_int_eq(base_condition_put_row(&write.condition, BASE_CONDITION_NOT_EXISTS, ckey),
+    ck_assert_int_eq(base_buf_put_varint(&write->condition, 1), BASE_OK);
+    ck_assert_int_eq(base_condition_put_row(&write->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
-    write.write.what.condition = base_buf_view(&write.condition);
-    wt_begin(&write, coordinator);
+    write->write.what.condition = base_buf_view(&write->condition);
+    wt_begin(write, coordinator);
+}
+
+static int insert_if_absent(size_t coordinator, int k, const char *v)
+{
+    struct wt_write write;
+    begin_insert(&write, coordinator, k, v, 0);
     int rc = wt_finish(&write);
     wt_write_fini(&write);
     return rc;
@@ -550,6 +558,86 @@ START_TEST(acceptor_recovers_with_two_replicas)
 }
 END_TEST
 
+/* Leaves an insert that only `holder` has accepted, with a timestamp that would hide later ones.
+ * Afterwards `holder` is down. */
+static void leave_unchosen_value(size_t holder, size_t other, size_t third, int k)
+{
+    struct wt_write write;
+    const uint64_t accepts = w.net.by_verb[REPL_VERB_PAXOS_ACCEPT];
+    begin_insert(&write, holder, k, "unchosen",
+                 cluster_node_timestamp(&w.nodes[holder]) + 600000000);
+    while (w.net.by_verb[REPL_VERB_PAXOS_ACCEPT] == accepts)
+        cluster_step(&w);
+    cluster_node_kill(&w.nodes[other], false);
+    cluster_node_kill(&w.nodes[third], false);
+    cluster_run(&w, 100 * CLUSTER_MS);
+    cluster_node_kill(&w.nodes[holder], false);
+    wt_write_fini(&write);
+    wt_start(other);
+    wt_start(third);
+    cluster_run(&w, 30 * CLUSTER_S);
+}
+
+/* Nodes 0 and 2 have lost state and must vote, but only node 1 knows of the chosen value. */
+START_TEST(abstaining_majority_hears_the_intact_replica)
+{
+    char path[CC_PATH_LEN];
+    struct base_err err;
+    start((struct wt_options){.nodes = 3, .rf = 3, .guests = 1, .seed = (uint64_t)_i + 1});
+    ck_assert_int_eq(insert_if_absent(3, 1, "earlier"), BASE_OK);
+    cluster_run(&w, CLUSTER_S);
+    ck_assert(cc_find_sstable(&w.nodes[2], repl_paxos_done_table_id, 0, path));
+    leave_unchosen_value(2, 0, 1, 7);
+    ck_ok(base_fs_remove(sim_fs_port(w.nodes[2].fs), path, &err), err);
+    ck_assert_int_eq(insert_if_absent(3, 7, "first"), BASE_OK);
+    cluster_node_kill(&w.nodes[3], true);
+    cluster_node_kill(&w.nodes[1], false);
+    lose_paxos_state(0);
+    cluster_link(&w, 1, 0)->slow = cluster_link(&w, 1, 2)->slow = 50;
+    for (size_t node = 0; node < 3; node++)
+        wt_start(node);
+    ck_assert(heals());
+    ck_assert_str_eq(wt_look(0, 7, BASE_CL_SERIAL), "first");
+    wt_end();
+}
+END_TEST
+
+static void begin_leave(size_t coordinator, size_t node)
+{
+    struct base_buf topology;
+    const struct ring_change change = {.kind = RING_CHANGE_LEAVE, .host_id = w.nodes[node].host_id};
+    base_buf_init(&topology, 1000);
+    ck_assert_int_eq(ring_change_encode(&change, &topology), BASE_OK);
+    wt_change(coordinator, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
+                                                 .topology = base_buf_view(&topology)});
+    base_buf_fini(&topology);
+}
+
+/* A replica forgets a chosen value and leaves, while the other one that has accepted it is down. */
+START_TEST(range_is_not_handed_over_with_lost_state)
+{
+    struct wt_look look;
+    size_t owners[3];
+    start((struct wt_options){.nodes = 5, .rf = 3, .guests = 1});
+    wt_owners(0, 7, owners);
+    cluster_node_kill(&w.nodes[owners[2]], false);
+    ck_assert_int_eq(insert_if_absent(5, 7, "first"), BASE_OK);
+    cluster_node_kill(&w.nodes[5], true);
+    cluster_node_kill(&w.nodes[owners[1]], false);
+    lose_paxos_state(owners[0]);
+    wt_start(owners[0]);
+    restart(owners[2]);
+    begin_leave(owners[2], owners[0]);
+    cluster_run(&w, 60 * CLUSTER_S);
+    read_partition(&look, owners[2], 7, BASE_CL_SERIAL);
+    ck_assert_int_ne(look.rc, BASE_OK);
+    restart(owners[1]);
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_str_eq(wt_look(owners[2], 7, BASE_CL_SERIAL), "first");
+    wt_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("heal");
@@ -571,6 +659,8 @@ int main(void)
     tcase_add_test(tcase, batch_that_lost_its_tombstone_is_finished_again);
     tcase_add_test(tcase, acceptor_abstains_until_it_is_safe);
     tcase_add_test(tcase, acceptor_recovers_with_two_replicas);
+    tcase_add_loop_test(tcase, abstaining_majority_hears_the_intact_replica, 0, 6);
+    tcase_add_test(tcase, range_is_not_handed_over_with_lost_state);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }
