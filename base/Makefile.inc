@@ -48,6 +48,8 @@ libbase_la_SOURCES = \
 	base/row/mutation.c \
 	base/row/mutation.h \
 	base/row/overwrite/apply.c \
+	base/row/overwrite/lists.c \
+	base/row/overwrite/lists.h \
 	base/row/overwrite/overwrite.h \
 	base/row/overwrite/shift.c \
 	base/row/overwrite/summary.c \

@@ -35,7 +35,8 @@ struct base_transaction {
      * partition. Their cells and timestamps are ignored. Replicas report the stored timestamps for
      * these; a partition that is missing here is written above its Paxos ballot instead. */
     struct base_slice footprint;
-    bool keeps_timestamps; /* as in struct base_write */
+    bool footprint_lacks_cells; /* it only names the rows and ranges */
+    bool keeps_timestamps;      /* as in struct base_write */
     int consistency; /* enum base_consistency, for writes to tables that are not transactional */
     /* Sets `mutations`: encoded, at most one for each partition. They get their final timestamps
      * afterwards (base/row/overwrite/overwrite.h). None: nothing is written. May not wait. */

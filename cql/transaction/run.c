@@ -121,6 +121,7 @@ static enum cql_answer carry_out(struct cqli_transaction_run *run)
     run->port.what.reads = run->inner.reads;
     run->port.what.read_count = run->inner.read_count;
     run->port.what.footprint = run->inner.mutations;
+    run->port.what.footprint_lacks_cells = true;
     run->port.written_count = run->inner.mutation_count;
     run->port.what.decide = cqli_transaction_decide;
     run->port.what.ctx = run;

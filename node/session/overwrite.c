@@ -43,7 +43,7 @@ static int read_summary(struct node_session *session, const struct base_table *t
         backend = session->node->backend;
         rc = backend->read(session, table, &cmd, consistency, &stream, err);
         if (rc == BASE_OK)
-            rc = base_overwrite_summarize(m, stream.source, since_us, arena, out, err);
+            rc = base_overwrite_summarize(table, m, stream.source, since_us, arena, out, err);
         if (stream.source)
             stream.source->ops->close(stream.source);
         nodei_pages_free(stream.pages);
@@ -64,6 +64,7 @@ static int raise_mutation(struct node_session *session, const struct base_table 
         return describe_failure(BASE_E_CORRUPT, err);
     if (rule.time != BASE_OVERWRITE_OWN_TIME)
         since_us = rule.commit_us - 1;
+    rule.table = table;
     rule.summaries = &summary;
     rule.summary_count = 1;
     const int rc = read_summary(session, table, &m, since_us, consistency, arena, &summary, err);

@@ -59,6 +59,8 @@ struct repli_paxos_ask {
     struct base_reader wanted_left;
     bool needs_summary, reading_summary;
     struct base_mutation footprint; /* `mutation`, decoded */
+    struct base_schema *schema;     /* holds `table` while a summary is needed */
+    const struct base_table *table;
     int64_t since_us;
     struct repli_value value; /* ACCEPT's, and … */
     struct base_slice value_bytes;
@@ -80,6 +82,7 @@ static void ask_free(struct repl *repl, struct repli_paxos_ask *ask)
     if (ask->admitted)
         repli_leave(repl, ask->admitted);
     base_shared_release(ask->shared);
+    base_schema_release(ask->schema);
     base_buf_fini(&ask->page);
     base_buf_fini(&ask->group);
     base_arena_fini(&ask->arena);
@@ -156,8 +159,8 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
     if (ask->reading_done)
         return repli_paxos_done_get(source, ask->cmd.now_s, &ask->stored_done, err);
     if (ask->reading_summary)
-        return base_overwrite_summarize(&ask->footprint, source, ask->since_us, &ask->arena,
-                                        &ask->promise.summary, err);
+        return base_overwrite_summarize(ask->table, &ask->footprint, source, ask->since_us,
+                                        &ask->arena, &ask->promise.summary, err);
     base_buf_init(&page, SIZE_MAX / 2);
     int rc = repl_page_write(source, false, ask->cmd.now_s, ask->gc_before_s, &limits, &page, err);
     if (rc == BASE_OK && (!repl_page_check(base_buf_view(&page), false, &end) || end.more))
@@ -250,8 +253,8 @@ static int next_command(struct repl *repl, struct repli_paxos_ask *ask, bool *an
     int64_t since_us;
     ask->reading_summary =
         ask->needs_summary && ask->promise.agreed &&
-        (ask->has_reads ||
-         repli_conditional_may_conflict(&ask->footprint, ask->promise.newest_us, &since_us));
+        (ask->has_reads || repli_conditional_may_conflict(ask->table, &ask->footprint,
+                                                          ask->promise.newest_us, &since_us));
     ask->needs_summary = false;
     if (ask->reading_summary)
         return rows_command(repl, ask, err);
@@ -664,6 +667,10 @@ static int read_body(struct repl *repl, struct repli_paxos_ask *ask, struct base
                                                 : BASE_OK;
     if (rc != BASE_OK)
         return rc;
+    if (ask->needs_summary) {
+        ask->schema = base_schema_acquire(repl->schema);
+        ask->table = table;
+    }
     ask->instance = repli_instance_get(repl, &table_id, pkey);
     if (!ask->instance)
         return base_err_set(err, BASE_E_OVERLOADED,

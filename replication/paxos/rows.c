@@ -96,6 +96,7 @@ int repli_poll_raise(const struct repli_poll *r, struct base_slice mutation,
     struct base_slice *summaries = base_arena_alloc(arena, r->vote_count * sizeof *summaries);
     if (!summaries)
         return base_err_no_memory(err, "assign write timestamps");
+    rule.table = r->table;
     rule.summaries = summaries;
     rule.has_floor = !r->has_summaries;
     for (size_t i = 0; i < r->vote_count; i++) {

@@ -451,7 +451,10 @@ static int put_footprints(struct transaction *t, const struct base_transaction *
     while (rc == BASE_OK && !what->keeps_timestamps && base_reader_left(&in)) {
         struct base_mutation m;
         struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
-        rc = part ? base_overwrite_make_footprint(&m, &t->arena, &part->footprint) : BASE_E_INVALID;
+        rc = part ? base_overwrite_make_footprint(
+                        base_schema_table_by_id(t->repl->schema, m.table_id), &m,
+                        what->footprint_lacks_cells, &t->arena, &part->footprint)
+                  : BASE_E_INVALID;
     }
     return rc;
 }

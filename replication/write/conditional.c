@@ -235,9 +235,10 @@ static int raise_mutation(struct repl_store_op *op, struct base_source *source,
 {
     struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
     struct base_slice summary;
-    const struct base_overwrite rule = {.summaries = &summary, .summary_count = 1};
-    const int rc =
-        base_overwrite_summarize(&c->decoded, source, c->since_us, &c->arena, &summary, err);
+    const struct base_overwrite rule = {
+        .table = c->judgement.table, .summaries = &summary, .summary_count = 1};
+    const int rc = base_overwrite_summarize(rule.table, &c->decoded, source, c->since_us, &c->arena,
+                                            &summary, err);
     return rc == BASE_OK
                ? base_overwrite_apply(c->judgement.mutation, &rule, &c->arena, &c->mutation, err)
                : rc;
@@ -323,7 +324,8 @@ static enum repl_answer step(struct repl *repl, struct condition *c)
             return REPL_DONE;
         }
         if (rc != BASE_OK || !c->judgement.hold ||
-            !repli_conditional_may_conflict(&c->decoded, c->judgement.newest_us, &c->since_us))
+            !repli_conditional_may_conflict(c->judgement.table, &c->decoded, c->judgement.newest_us,
+                                            &c->since_us))
             return write_or_end(repl, c, rc);
         rc = base_overwrite_find_slices(&c->decoded, 1, &c->arena, &c->cmd.slices);
         return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING) : write_or_end(repl, c, rc);

@@ -7,6 +7,7 @@
  *  2. A row is looked at only if the conditions or the mutation name it.
  *  3. `ours` is set only if all of the mutation's rows and deletions are stored with its timestamp.
  *     Another coordinator may have written the same. */
+#include "base/row/overwrite/overwrite.h"
 #include "replication/write/judge.h"
 
 #include "replication/write/write_private.h"
@@ -77,12 +78,13 @@ static bool holds_mutation(const struct repli_judgement *j, const struct base_pa
     return any;
 }
 
-bool repli_conditional_may_conflict(const struct base_mutation *m, int64_t newest_us,
-                                    int64_t *since_us)
+bool repli_conditional_may_conflict(const struct base_table *table, const struct base_mutation *m,
+                                    int64_t newest_us, int64_t *since_us)
 {
     int64_t own_newest_us;
     (void)base_mutation_times(m, since_us, &own_newest_us); /* the mutation has been checked */
-    return newest_us >= *since_us || m->range_count || !base_deletion_is_none(m->deletion);
+    return newest_us >= *since_us || m->range_count || !base_deletion_is_none(m->deletion) ||
+           base_overwrite_extends_list(table, m);
 }
 
 /* The rows. */

@@ -25,9 +25,9 @@ struct repli_judgement {
 BASE_MUST int repli_conditional_judge(struct repli_judgement *j, struct base_source *source,
                                       struct base_err *err);
 
-/* Returns true if `m` may overwrite data at or after its own timestamps, given that the newest
- * timestamp in its rows is `newest_us`. Sets *since_us for base_overwrite_summarize. */
-bool repli_conditional_may_conflict(const struct base_mutation *m, int64_t newest_us,
-                                    int64_t *since_us);
+/* Returns true if `m` extends a list, or may overwrite data at or after its own timestamps, given
+ * that the newest timestamp in its rows is `newest_us`. Sets *since_us for the summary. */
+bool repli_conditional_may_conflict(const struct base_table *table, const struct base_mutation *m,
+                                    int64_t newest_us, int64_t *since_us);
 
 #endif

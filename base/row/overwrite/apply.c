@@ -4,6 +4,7 @@
  * that one of the mutation's own tombstones shadows is dropped first. Everything that is left must
  * then stay above those tombstones after they have been raised. */
 #include "base/arena.h"
+#include "base/row/overwrite/lists.h"
 #include "base/row/overwrite/overwrite.h"
 
 struct raise {
@@ -133,7 +134,9 @@ static int raise_row(struct raise *r, struct base_slice *encoded, struct base_sl
     struct base_row_builder builder;
     struct base_buf visible, raised;
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
-    int rc = base_row_merge(encoded, 1, own, &visible);
+    int rc = basei_place_list_elements(r->rule->table, encoded, stored_row, r->arena);
+    if (rc == BASE_OK)
+        rc = base_row_merge(encoded, 1, own, &visible);
     *encoded = (struct base_slice){0};
     if (rc != BASE_OK || visible.len == 0)
         return rc;

@@ -9,6 +9,8 @@
  * A summary is an encoded mutation of the same partition that is never written. Its cells have no
  * values, and each range or partition deletion of the write appears as a deletion with the newest
  * timestamp under it. It omits everything older than the write, so with correct clocks it is empty.
+ * The exception is a list that the write extends: the summary has all its positions, so that the
+ * new elements can be placed at its ends (lists.h).
  *
  * All functions are pure. Results live in `arena` or borrow from the arguments. */
 #ifndef BASE_ROW_OVERWRITE_OVERWRITE_H
@@ -18,22 +20,30 @@
 #include "base/row/mutation.h"
 
 struct base_arena;
+struct base_table;
 
 /* Sets *out to the slices that cover the rows and deletions of `count` mutations of one partition.
  * Returns CORRUPT or NOMEM. */
 BASE_MUST int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
                                          struct base_arena *arena, struct base_slices *out);
 
+/* Returns true if `m` writes elements of a list without replacing it. Such a mutation always needs
+ * a summary. */
+bool base_overwrite_extends_list(const struct base_table *table, const struct base_mutation *m);
+
 /* Sets *out to a small mutation that names the same rows and ranges as `m`, and can stand in for it
- * in base_overwrite_summarize. Returns CORRUPT or NOMEM. */
-BASE_MUST int base_overwrite_make_footprint(const struct base_mutation *m, struct base_arena *arena,
-                                            struct base_slice *out);
+ * in base_overwrite_summarize. If `m` lacks the cells of the write, the result allows for any.
+ * Returns CORRUPT or NOMEM. */
+BASE_MUST int base_overwrite_make_footprint(const struct base_table *table,
+                                            const struct base_mutation *m, bool lacks_cells,
+                                            struct base_arena *arena, struct base_slice *out);
 
 /* Summarizes the data at or after `since_us` that `m` would overwrite. `stored` yields the slices
  * of base_overwrite_find_slices in ascending order with their tombstones, and stays the caller's.
  * Memory does not grow with the number of rows under a deletion. *out is empty if there is no such
  * data. Returns CORRUPT, NOMEM, LIMIT, or the error of the source. */
-BASE_MUST int base_overwrite_summarize(const struct base_mutation *m, struct base_source *stored,
+BASE_MUST int base_overwrite_summarize(const struct base_table *table,
+                                       const struct base_mutation *m, struct base_source *stored,
                                        int64_t since_us, struct base_arena *arena,
                                        struct base_slice *out, struct base_err *err);
 
@@ -45,6 +55,7 @@ enum base_overwrite_time {
     BASE_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
 };
 struct base_overwrite {
+    const struct base_table *table; /* may be NULL if there are no summaries */
     enum base_overwrite_time time;
     int64_t commit_us;                  /* ignored for BASE_OVERWRITE_OWN_TIME */
     const struct base_slice *summaries; /* one for each replica; each may be empty */

@@ -1,5 +1,6 @@
 /* Finds the timestamps of the stored data that a mutation overwrites (overwrite.h). */
 #include "base/arena.h"
+#include "base/row/overwrite/lists.h"
 #include "base/row/overwrite/overwrite.h"
 
 #define SUMMARY_LEN_MAX ((size_t)16 << 20)
@@ -57,10 +58,11 @@ int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
     return BASE_OK;
 }
 
-int base_overwrite_make_footprint(const struct base_mutation *m, struct base_arena *arena,
+int base_overwrite_make_footprint(const struct base_table *table, const struct base_mutation *m,
+                                  bool lacks_cells, struct base_arena *arena,
                                   struct base_slice *out)
 {
-    static const uint8_t marker_only[BASE_ROW_HEAD_LEN] = {BASE_ROW_LIVENESS};
+    struct base_slice static_row = {0};
     struct base_mutation in = *m;
     struct base_buf bytes;
     struct base_range_deletion *ranges =
@@ -75,12 +77,18 @@ int base_overwrite_make_footprint(const struct base_mutation *m, struct base_are
     for (size_t i = 0; i < m->row_count; i++) {
         if (!base_mutation_row(&in.rows, &rows[i].ckey, &rows[i].row))
             return BASE_E_CORRUPT;
-        rows[i].row = base_slice(marker_only, sizeof marker_only);
+        const int rc =
+            basei_make_footprint_row(table, rows[i].row, lacks_cells, false, arena, &rows[i].row);
+        if (rc != BASE_OK)
+            return rc;
     }
+    int rc = BASE_OK;
+    if (lacks_cells || m->static_row.len)
+        rc = basei_make_footprint_row(table, m->static_row, lacks_cells, true, arena, &static_row);
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
-    const int rc =
-        base_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, (struct base_slice){0}, ranges,
-                          m->range_count, rows, m->row_count);
+    if (rc == BASE_OK)
+        rc = base_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, static_row, ranges,
+                               m->range_count, rows, m->row_count);
     *out = base_buf_view(&bytes);
     return rc;
 }
@@ -125,13 +133,15 @@ int base_overwrite_find_times(struct base_source *source, int64_t *oldest, int64
 /* The summary. */
 
 struct summary {
+    const struct base_table *table;
+    bool extends_list;
     int64_t since_us;
     struct base_arena *arena;
     bool deletes_partition;
     struct base_range_deletion *deleted; /* the write's ranges, with the newest row in each */
     size_t deleted_count;
     struct base_mutation written; /* its rows are consumed as the source advances */
-    struct base_slice written_ckey;
+    struct base_slice written_ckey, written_row;
     struct base_buf last_marker; /* where the current range tombstone began */
     size_t len;                  /* of the keys and rows that were copied */
     /* The result: */
@@ -147,13 +157,17 @@ static void note_time(const struct summary *s, int64_t ts, struct base_deletion 
         *newest = (struct base_deletion){ts, 0};
 }
 
-/* Copies the recent timestamps of a row without its values. *out is empty if there are none. */
-static int strip_row(struct summary *s, struct base_slice encoded, struct base_slice *out)
+/* Copies the recent timestamps of a row without its values, and the positions of the lists that
+ * the row `written` extends. *out is empty if there are none. */
+static int strip_row(struct summary *s, struct base_slice encoded, struct base_slice written,
+                     struct base_slice *out)
 {
     struct base_row_builder builder;
     struct base_row row;
     struct base_cell cell;
     struct base_buf bytes;
+    uint32_t column = BASE_COLUMN_PLACE;
+    bool is_extended = false;
     int more = 0;
     if (!base_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
@@ -169,7 +183,10 @@ static int strip_row(struct summary *s, struct base_slice encoded, struct base_s
                                            .flags = cell.flags & BASE_CELL_COMPLEX_DELETION,
                                            .ts = cell.ts,
                                            .path = cell.path};
-        if (cell.ts >= s->since_us)
+        if (cell.column != column)
+            is_extended = s->extends_list && basei_extends_list(s->table, written, cell.column);
+        column = cell.column;
+        if (cell.ts >= s->since_us || is_extended)
             rc = base_row_put_cell(&builder, &stripped);
     }
     if (rc == BASE_OK)
@@ -188,9 +205,8 @@ static int copy_key(struct summary *s, struct base_slice key, struct base_slice 
 /* Returns true if the mutation writes the row. Calls must have ascending keys. */
 static bool is_written(struct summary *s, struct base_slice ckey)
 {
-    struct base_slice row;
     while (base_slice_compare(s->written_ckey, ckey) < 0 && s->written.row_count > 0 &&
-           base_mutation_row(&s->written.rows, &s->written_ckey, &row))
+           base_mutation_row(&s->written.rows, &s->written_ckey, &s->written_row))
         s->written.row_count--;
     return base_slice_equal(s->written_ckey, ckey);
 }
@@ -204,7 +220,7 @@ static int add_row(struct summary *s, const struct base_item *item, int64_t newe
             note_time(s, newest_us, &s->deleted[i].deletion);
     if (!is_written(s, item->ckey))
         return BASE_OK;
-    int rc = strip_row(s, item->row, &part.row);
+    int rc = strip_row(s, item->row, s->written_row, &part.row);
     if (rc == BASE_OK)
         rc = copy_key(s, item->ckey, &part.ckey);
     return rc == BASE_OK && part.row.len ? base_buf_put(&s->rows, &part, sizeof part) : rc;
@@ -229,7 +245,8 @@ static int add_item(struct summary *s, const struct base_item *item)
 {
     struct base_row_stats stats = BASE_ROW_STATS_INIT;
     int rc = add_times(item, &stats) ? BASE_OK : BASE_E_CORRUPT;
-    if (rc == BASE_OK && stats.ts_max >= s->since_us) {
+    const bool has_positions = s->extends_list && item->kind == BASE_ITEM_ROW;
+    if (rc == BASE_OK && (stats.ts_max >= s->since_us || has_positions)) {
         if (s->deletes_partition)
             note_time(s, stats.ts_max, &s->deletion);
         else if (item->kind == BASE_ITEM_MARKER)
@@ -237,7 +254,7 @@ static int add_item(struct summary *s, const struct base_item *item)
         else if (item->ckey.len)
             rc = add_row(s, item, stats.ts_max);
         else
-            rc = strip_row(s, item->row, &s->static_row);
+            rc = strip_row(s, item->row, s->written.static_row, &s->static_row);
     }
     if (rc != BASE_OK || item->kind != BASE_ITEM_MARKER)
         return rc;
@@ -301,11 +318,13 @@ static int encode_summary(struct summary *s, struct base_slice *out)
     return rc;
 }
 
-int base_overwrite_summarize(const struct base_mutation *m, struct base_source *stored,
-                             int64_t since_us, struct base_arena *arena, struct base_slice *out,
-                             struct base_err *err)
+int base_overwrite_summarize(const struct base_table *table, const struct base_mutation *m,
+                             struct base_source *stored, int64_t since_us, struct base_arena *arena,
+                             struct base_slice *out, struct base_err *err)
 {
-    struct summary s = {.since_us = since_us > BASE_TS_NONE ? since_us : BASE_TS_NONE + 1,
+    struct summary s = {.table = table,
+                        .extends_list = base_overwrite_extends_list(table, m),
+                        .since_us = since_us > BASE_TS_NONE ? since_us : BASE_TS_NONE + 1,
                         .arena = arena,
                         .deletes_partition = !base_deletion_is_none(m->deletion),
                         .deleted_count = m->range_count,

@@ -160,12 +160,12 @@ static void check_seed(uint64_t seed, enum base_overwrite_time time)
         .time = time, .commit_us = 5, .summaries = summaries, .summary_count = 2};
     struct base_mutation m = decode(write);
     struct base_slices slices;
-    OK(base_overwrite_make_footprint(&m, &arena, &footprint));
+    OK(base_overwrite_make_footprint(NULL, &m, false, &arena, &footprint));
     m = decode(footprint);
     OK(base_overwrite_find_slices(&m, 1, &arena, &slices));
     for (size_t i = 0; i < 2; i++) {
         struct base_source *stored = open_merged(&all[i], 1, slices, true);
-        ck_ok(base_overwrite_summarize(&m, stored, 4, &arena, &summaries[i], &err), err);
+        ck_ok(base_overwrite_summarize(NULL, &m, stored, 4, &arena, &summaries[i], &err), err);
         stored->ops->close(stored);
         if (summaries[i].len)
             (void)decode(summaries[i]);
