@@ -206,6 +206,7 @@ struct repl {
     /* replication/gossip/clocks.c: the cluster's time less our monotonic clock, and what our wall
      * clock is ahead of it; a guest's contact's, for a member only when it was told of */
     int64_t cluster_wall_us, clock_ahead_us;
+    bool has_all_clocks; /* cluster_wall_us counts every member that is or may be up */
     struct repli_clock own_clock;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
     size_t placement_count;

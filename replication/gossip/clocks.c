@@ -12,7 +12,8 @@
  *  2. Who is wrong says the median of all living members, ourselves among them; of two in the
  *     middle the one nearer to our own clock. So one that is wrong stops itself alone; and where
  *     nobody can tell (two members) nobody is stopped.
- *  3. Guests are told the cluster's time, not their contact's. */
+ *  3. Guests are told the cluster's time, not their contact's. A contact that has not
+ *     measured all live members reports no time. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
@@ -107,9 +108,14 @@ void repli_clocks_judge(struct repl *repl)
     if (gossip->count > OFTEN_MEMBERS && gossip->own.version % 8)
         return;
     offsets[count++] = 0;
-    for (size_t i = 0; i < gossip->count; i++)
-        if (gossip->peers[i]->alive && gossip->peers[i]->clock.known)
-            offsets[count++] = gossip->peers[i]->clock.wall_us - own;
+    repl->has_all_clocks = true;
+    for (size_t i = 0; i < gossip->count; i++) {
+        const struct repli_gossip_peer *peer = gossip->peers[i];
+        if (peer->alive && peer->clock.known)
+            offsets[count++] = peer->clock.wall_us - own;
+        else if (!peer->self && repl_is_alive(repl, peer->host_id))
+            repl->has_all_clocks = false;
+    }
     qsort(offsets, count, sizeof offsets[0], compare);
     int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
     int64_t median = absolute(low) < absolute(high) ? low : high;

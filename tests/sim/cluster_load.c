@@ -432,6 +432,26 @@ static void check_condition(struct cl_client *c)
                  c->op->number);
 }
 
+bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcome *o)
+{
+    struct cluster_world *w = node->world;
+    const struct ring_state *ring = repl_ring(node->repl);
+    size_t differing = 0;
+    if (o->rc != BASE_E_UNAVAILABLE || !strstr(o->err.text, "clock_offset_fail_threshold"))
+        return false;
+    cluster_node_sync_clock(node);
+    for (size_t i = 0; i < w->options.nodes; i++) {
+        cluster_node_sync_clock(&w->nodes[i]);
+        const int64_t offset_us =
+            base_clock_wall(&node->clock.base).us - base_clock_wall(&w->nodes[i].clock.base).us;
+        /* A measurement errs by less than the delay of a message. */
+        differing += ring_member_find(ring, w->nodes[i].host_id) >= 0 &&
+                     (uint64_t)llabs(offset_us) * 1000 + w->options.delay_max_ns >
+                         w->options.config.clock_fail_ns;
+    }
+    return 2 * differing >= ring->member_count;
+}
+
 static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome *o,
                                   const char *what)
 {
@@ -464,7 +484,7 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
         cluster_fail(load->w, "%s at level %d through %s ends with %s: %s", what, o->consistency,
                      node->address, base_err_words(o->rc), o->err.text);
     }
-    if (load->calm && o->rc != BASE_E_CONDITION && !table_gone)
+    if (load->calm && o->rc != BASE_E_CONDITION && !table_gone && !cl_is_refused_for_clock(node, o))
         cluster_fail(load->w,
                      "%s at level %d through %s ends with %s although nothing is wrong: %s", what,
                      o->consistency, node->address, base_err_words(o->rc), o->err.text);

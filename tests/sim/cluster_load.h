@@ -191,6 +191,9 @@ void cl_node_ends(struct cl_load *load, struct cluster_node *node);
 void cl_abandon(struct cl_load *load, const struct cluster_node *node);
 /* Its process ends, and reads through it with it. */
 void cl_kill(struct cl_load *load, struct cluster_node *node, bool power);
+/* Returns whether the request was refused for its coordinator's clock, and that clock really
+ * differs by more than the threshold from those of at least half of the members. */
+bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcome *o);
 /* Is the range written there? */
 bool cl_owns(const struct ring_state *ring, const struct ring_range *range,
              const struct cluster_node *node);

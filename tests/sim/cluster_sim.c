@@ -110,6 +110,9 @@ static const struct {
     {4938, SCENE_DRAWN},
     /* A view kept a row whose outdated base row was lost (replication/repair/view_check.c). */
     {3200, SCENE_DRAWN},
+    /* a member that had just started reported its own wrong clock as the cluster's time
+     * (replication/gossip/clocks.c) */
+    {4839, SCENE_DRAWN},
 };
 
 struct run {

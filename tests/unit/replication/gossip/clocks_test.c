@@ -109,6 +109,23 @@ START_TEST(a_guest)
 }
 END_TEST
 
+/* Just after its start, the contact has measured no clock but its own. */
+START_TEST(a_contact_with_a_wrong_clock_restarts)
+{
+    struct base_err err;
+    begin(3, 1);
+    cluster_node_kill(&lw.w.nodes[3], false);
+    cluster_node_kill(&lw.w.nodes[0], false);
+    sim_clock_jump_wall(&lw.w.nodes[0].clock, 30 * SECOND);
+    ck_assert(cluster_node_start(&lw.w.nodes[0], &err) && cluster_node_start(&lw.w.nodes[3], &err));
+    for (int i = 0; i < 50; i++) {
+        cluster_run(&lw.w, 100 * CLUSTER_MS);
+        ck_assert(may_write(3));
+    }
+    log_world_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("clocks");
@@ -117,6 +134,7 @@ int main(void)
     tcase_add_test(tc, one_is_wrong);
     tcase_add_test(tc, of_two);
     tcase_add_test(tc, a_guest);
+    tcase_add_test(tc, a_contact_with_a_wrong_clock_restarts);
     suite_add_tcase(s, tc);
     return ck_main(s);
 }
