@@ -118,6 +118,7 @@ static const struct verb {
     [REPL_VERB_REPAIR_MARK] = {&repli_repairs_part, true},
     [REPL_VERB_BLOCKS] = {&repli_streaming_part, true},
     [REPL_VERB_HINT] = {&repli_hints_part, true},
+    [REPL_VERB_HINT_DATED] = {&repli_hints_part, true},
     [REPL_VERB_BATCH] = {&repli_batchlog_part, true},
     [REPL_VERB_BATCH_DONE] = {&repli_batchlog_part, true},
     [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_part, true},

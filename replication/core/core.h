@@ -235,6 +235,8 @@ struct repl {
     /* This node runs on an old copy of its directory (replication/repair/old_copy.c). The store
      * refuses all access to user tables meanwhile. */
     bool is_too_old;
+    /* The wall-clock time at which the data directory was last known to be current. */
+    int64_t current_s;
     /* An epoch since which the purge horizon has not moved. A peer that is behind it may be an old
      * copy that has not found out yet, so its reads and writes are refused until it catches up. */
     uint64_t horizon_epoch;

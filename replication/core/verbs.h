@@ -47,6 +47,7 @@ enum repl_verb {
     REPL_VERB_HINT = 40,       /* a guest's: keep this mutation for that host → empty */
     REPL_VERB_BATCH = 41,      /* id, mutations → empty, when it is kept */
     REPL_VERB_BATCH_DONE = 42, /* ids: forget them → empty */
+    REPL_VERB_HINT_DATED = 43, /* as HINT, preceded by the time from which its age counts */
     /* replication/paxos/ */
     REPL_VERB_PAXOS_PREPARE = 60, /* ballot, conditions, mutation → promise, what is there */
     REPL_VERB_PAXOS_ACCEPT = 61,  /* ballot, mutation → kept, or refused */

@@ -27,7 +27,7 @@
 #define RETRY_NS UINT64_C(200000000)
 
 struct repli_old_copy {
-    int64_t current_s, durable_s; /* wall clock; the value in memory and the value on disk */
+    int64_t durable_s; /* the value of repl->current_s that is on disk */
     struct repl_meta_op put;
     uint8_t put_value[8];
     bool is_putting;
@@ -46,7 +46,7 @@ static void finish_put(struct repl *repl)
     repl->meta_ops--;
     if (part->put.rc == BASE_OK)
         part->durable_s = (int64_t)base_get_le64(part->put_value);
-    if (part->durable_s != part->current_s)
+    if (part->durable_s != repl->current_s)
         repli_timer_arm_after(repl, &part->step, RETRY_NS);
 }
 
@@ -61,9 +61,9 @@ static void on_put_done(struct repl_meta_op *op)
 static void save(struct repl *repl)
 {
     struct repli_old_copy *part = repl->old_copy;
-    if (part->is_putting || part->durable_s == part->current_s || repl->draining || repl->closing)
+    if (part->is_putting || part->durable_s == repl->current_s || repl->draining || repl->closing)
         return;
-    base_put_le64(part->put_value, (uint64_t)part->current_s);
+    base_put_le64(part->put_value, (uint64_t)repl->current_s);
     part->put = (struct repl_meta_op){.kind = REPL_META_PUT,
                                       .done = on_put_done,
                                       .key = REPL_CURRENT_KEY,
@@ -77,8 +77,8 @@ static void save(struct repl *repl)
 
 static void advance(struct repl *repl, int64_t current_s)
 {
-    if (repl->old_copy->current_s < current_s)
-        repl->old_copy->current_s = current_s;
+    if (repl->current_s < current_s)
+        repl->current_s = current_s;
     save(repl);
 }
 
@@ -168,7 +168,7 @@ static void check_ring(struct repl *repl)
         part->is_void = self->left_out;
     } else if (self->state == RING_MEMBER_JOINING) {
         accept_ring(repl, self);
-    } else if (self->state == RING_MEMBER_NORMAL && self->repaired_s > part->current_s) {
+    } else if (self->state == RING_MEMBER_NORMAL && self->repaired_s > repl->current_s) {
         repl->is_too_old = true;
         part->is_void = false;
         base_err_clear(&part->refusal);
@@ -196,11 +196,11 @@ static int open_part(struct repl *repl, struct base_err *err)
     part->step.fired = on_step;
     part->heartbeat.fired = on_heartbeat;
     part->rebuild.done = on_rebuild_decided;
-    part->current_s = part->durable_s = repl->initial->current_s;
+    repl->current_s = part->durable_s = repl->initial->current_s;
     if (self < 0) /* it has no rows that could be too old */
-        part->current_s = repli_now_s(repl);
-    else if (part->current_s == 0) /* an older version has written the directory */
-        part->current_s = repl->ring->members[self].repaired_s + 1;
+        repl->current_s = repli_now_s(repl);
+    else if (repl->current_s == 0) /* an older version has written the directory */
+        repl->current_s = repl->ring->members[self].repaired_s + 1;
     return BASE_OK;
 }
 

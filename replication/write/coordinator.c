@@ -570,18 +570,6 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
 
 enum origin { BY_CLIENT, BY_NODE, BY_LEADER };
 
-/* The epoch that this node has just learned may have moved the purge horizon past a replay. */
-static bool may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us)
-{
-    struct base_reader in = base_reader(write->what.mutations);
-    struct base_mutation m;
-    struct base_slice bytes;
-    size_t count = 0;
-    while (repli_kept_next(repl, &in, deferred_us, repli_now_s(repl), &m, &bytes))
-        count++;
-    return count == write->what.mutation_count && !repl->is_too_old;
-}
-
 /* deadline_ns: of a write that is planned anew; 0: as it says. deferred_us: as in the op. */
 static void start_write(struct repl *repl, struct repl_write *write, enum origin origin,
                         uint64_t deadline_ns, int64_t deferred_us)
@@ -590,7 +578,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     size_t cost = write->what.mutations.len + REPLI_WRITE_OP_COST;
     int rc = repli_write_refused(repl, origin == BY_CLIENT, err);
     struct repli_write_op *op = NULL;
-    if (rc == BASE_OK && deadline_ns && deferred_us && !may_replay(repl, write, deferred_us))
+    if (rc == BASE_OK && deadline_ns && deferred_us && !repli_may_replay(repl, write, deferred_us))
         rc = base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
     if (rc == BASE_OK && origin == BY_LEADER)
         repli_enter(repl, cost); /* it was let in before it was written here */

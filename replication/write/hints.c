@@ -298,7 +298,10 @@ struct repli_entrusted {
     struct base_uuid host_id, tried[KEEPERS_TRIED_MAX];
     unsigned tried_count;
     size_t mutation_count;
-    struct base_buf body; /* the host's id, mutations */
+    int64_t deferred_us;         /* as for repli_hint_put_dated */
+    enum repl_verb verb;         /* HINT or HINT_DATED */
+    struct base_buf body;        /* of that message */
+    struct base_slice mutations; /* in `body` */
     void (*done)(struct repl *repl, void *ctx, int rc);
     void *ctx;
 };
@@ -319,10 +322,8 @@ static void entrusted_end(struct repl *repl, struct repli_entrusted *hint, int r
     /* who leaves keeps it as long as there is nobody: it does not go before it has handed it over
      * */
     if (rc != BASE_OK && !repli_is_guest(repl) && !repl->closing &&
-        put_start(repl, hint->host_id, 0,
-                  base_slice(hint->body.data + sizeof hint->host_id.b,
-                             hint->body.len - sizeof hint->host_id.b),
-                  hint->mutation_count, done, ctx) == BASE_OK) {
+        put_start(repl, hint->host_id, hint->deferred_us, hint->mutations, hint->mutation_count,
+                  done, ctx) == BASE_OK) {
         entrusted_free(hint);
         return;
     }
@@ -378,13 +379,13 @@ static void entrusted_send(struct repl *repl, struct repli_entrusted *hint, int 
     hint->call.done = entrusted_answered;
     /* all of them within one write's time */
     repli_call_start(repl, &hint->call, repli_member_peer(repl, (size_t)keeper), REPL_LANE_POINT,
-                     REPL_VERB_HINT, base_buf_view(&hint->body),
+                     hint->verb, base_buf_view(&hint->body),
                      repl->config.write_timeout_ns / KEEPERS_TRIED_MAX);
 }
 
-static int entrust(struct repl *repl, struct base_uuid host_id, struct base_slice mutations,
-                   size_t mutation_count, void (*done)(struct repl *repl, void *ctx, int rc),
-                   void *ctx)
+static int entrust(struct repl *repl, struct base_uuid host_id, int64_t deferred_us,
+                   struct base_slice mutations, size_t mutation_count,
+                   void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
 {
     struct repli_entrusted *hint = calloc(1, sizeof *hint);
     if (!hint)
@@ -397,13 +398,19 @@ static int entrust(struct repl *repl, struct base_uuid host_id, struct base_slic
     repl->hints->entrusted = hint;
     hint->host_id = host_id;
     hint->mutation_count = mutation_count;
-    int rc = base_buf_put(&hint->body, host_id.b, 16);
+    hint->deferred_us = deferred_us;
+    const bool is_dated = deferred_us && repl_has(repl, REPL_FEATURE_DATED_HINTS);
+    hint->verb = is_dated ? REPL_VERB_HINT_DATED : REPL_VERB_HINT;
+    int rc = is_dated ? base_buf_put_le64(&hint->body, (uint64_t)deferred_us) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = base_buf_put(&hint->body, host_id.b, 16);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&hint->body, mutations);
     if (rc != BASE_OK) {
         entrusted_free(hint);
         return rc;
     }
+    hint->mutations = base_slice(hint->body.data + hint->body.len - mutations.len, mutations.len);
     hint->done = done;
     hint->ctx = ctx;
     entrusted_send(repl, hint, BASE_E_UNAVAILABLE);
@@ -420,7 +427,7 @@ void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t 
     mutations = base_buf_view(&stamped);
     if (rc == BASE_OK)
         rc = repli_is_guest(repl) || repli_is_leaving(repl)
-                 ? entrust(repl, host_id, mutations, mutation_count, done, ctx)
+                 ? entrust(repl, host_id, deferred_us, mutations, mutation_count, done, ctx)
                  : put_start(repl, host_id, deferred_us, mutations, mutation_count, done, ctx);
     base_buf_fini(&stamped);
     if (rc != BASE_OK && done)
@@ -453,7 +460,7 @@ static void asked_done(struct repl *repl, void *ctx, int rc)
 }
 
 static void keep_for_other(struct repl *repl, struct repl_inbound *in, struct base_uuid host_id,
-                           struct base_slice mutations)
+                           int64_t deferred_us, struct base_slice mutations)
 {
     size_t count, cost = in->message.body.len + REPLI_WRITE_OP_COST;
     int member = ring_member_find(repl->ring, host_id);
@@ -484,7 +491,8 @@ static void keep_for_other(struct repl *repl, struct repl_inbound *in, struct ba
         return;
     }
     *asked = (struct asked){in, cost};
-    repli_hint_put(repl, host_id, in->message.epoch, mutations, count, asked_done, asked);
+    repli_hint_put_dated(repl, host_id, in->message.epoch, deferred_us, mutations, count,
+                         asked_done, asked);
 }
 
 static void hints_handle(struct repl *repl, struct repl_inbound *in)
@@ -498,7 +506,9 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, err.text);
         return;
     }
-    if (!base_get_raw(&reader, 16, &id)) {
+    uint64_t deferred_us = 0;
+    if ((in->message.verb == REPL_VERB_HINT_DATED && !base_get_u64le(&reader, &deferred_us)) ||
+        !base_get_raw(&reader, 16, &id)) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
                             "the message is too short");
         return;
@@ -508,7 +518,7 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
     if (repli_is_self(repl, host_id)) /* it thinks that we are down: here we are */
         repli_replica_write(repl, in, mutations);
     else
-        keep_for_other(repl, in, host_id, mutations);
+        keep_for_other(repl, in, host_id, (int64_t)deferred_us, mutations);
 }
 
 /* Counting what is there: all at start, one host's when some must have expired. */

@@ -3,7 +3,12 @@
 #include "base/row/merge.h"
 #include "base/row/mutation.h"
 #include "base/schema/tombstone_gc.h"
+#include "replication/gossip/gossip.h"
+#include "replication/replication.h"
 #include "replication/write/write_private.h"
+#include "ring/members.h"
+
+#define CONFIRMATION_NS UINT64_C(1000000000) /* how long is_confirmed_current reuses a result */
 
 bool repli_mutations_check(struct base_slice bytes, size_t *count)
 {
@@ -56,6 +61,51 @@ bool repli_kept_next(struct repl *repl, struct base_reader *in, int64_t created_
             return true;
     }
     return false;
+}
+
+bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us)
+{
+    struct base_reader in = base_reader(write->what.mutations);
+    struct base_mutation m;
+    struct base_slice bytes;
+    size_t count = 0;
+    while (repli_kept_next(repl, &in, deferred_us, repli_now_s(repl), &m, &bytes))
+        count++;
+    return count == write->what.mutation_count && !repl->is_too_old;
+}
+
+/* Returns whether a majority of the members are up and none of them is ahead of this node. If the
+ * purge horizon had passed this node's data, one of them would have made that known. */
+static bool is_confirmed_current(struct repl *repl)
+{
+    const struct ring_state *ring = repl->ring;
+    size_t agreeing = 0;
+    if (repli_now(repl) < repl->writes->confirmed_until_ns)
+        return true;
+    for (size_t i = 0; i < ring->member_count; i++) {
+        struct repl_peer_info peer = {0};
+        repli_gossip_get(repl, ring->members[i].host_id, &peer);
+        agreeing += peer.alive && peer.epoch <= repl_epoch(repl);
+    }
+    if (agreeing <= ring->member_count / 2)
+        return false;
+    repl->writes->confirmed_until_ns = repli_now(repl) + CONFIRMATION_NS;
+    return true;
+}
+
+int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates)
+{
+    struct base_reader in = base_reader(updates);
+    struct base_mutation m;
+    if (is_confirmed_current(repl))
+        return 0;
+    /* A view that purges tombstones by time alone would discard backdated updates needlessly. */
+    while (base_reader_left(&in) > 0 && base_mutation_decode(&in, &m)) {
+        const struct base_table *view = base_schema_table_by_id(repl->schema, m.table_id);
+        if (view && repli_gc_before(repl, view, INT64_MAX) > repl->current_s)
+            return 0;
+    }
+    return (repl->current_s + 1) * 1000000;
 }
 
 int32_t repli_min_gc_grace(const struct repl *repl, struct base_slice mutations,

@@ -220,6 +220,8 @@ static void page_written(struct repl_write *write)
 static void page_read(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
+    if (repl->is_too_old) /* it found out during the read */
+        b->store_op.rc = BASE_E_UNAVAILABLE;
     if (b->store_op.rc == BASE_OK)
         b->store_op.rc = repli_stamp(repl, &b->out, b->cmd.epoch);
     if (b->store_op.rc != BASE_OK || b->writer.count == 0) {
@@ -231,7 +233,7 @@ static void page_read(struct repl *repl)
     b->write.what.mutation_count = b->writer.count;
     b->write.what.consistency = BASE_CL_ONE;
     b->write.done = page_written;
-    repli_write_settle(repl, &b->write);
+    repli_write_replay(repl, &b->write, repli_date_view_updates(repl, b->write.what.mutations));
 }
 
 static void read_done(struct repl_store_op *op)

@@ -61,6 +61,7 @@ struct view_write {
     struct base_buf updates_bytes, group;
     struct repli_kept *kept;
     uint8_t head[REPLI_BATCH_HEAD];
+    int64_t deferred_us; /* from repli_date_view_updates */
 };
 /* Changes of views on their way to their replicas. */
 struct delivery {
@@ -71,6 +72,7 @@ struct delivery {
     uint8_t id[REPLI_BATCH_ID_LEN];
     struct base_uuid table_id; /* of the table, and a place there: whose replicas have the record */
     int64_t token;
+    int64_t deferred_us;
 };
 struct repli_view_writes {
     struct line lines[SLOTS];
@@ -117,13 +119,18 @@ static void tell_others(struct repl *repl, const struct delivery *d)
     repli_batch_tell_done(repl, repl->config.host_id, d->id);
 }
 
+static void delivery_free(struct delivery *d)
+{
+    base_buf_fini(&d->mutations);
+    free(d);
+}
+
 static void delivered(struct repl_write *write)
 {
     struct delivery *d = BASE_CONTAINER(write, struct delivery, write);
     if (write->outcome.rc == BASE_OK) /* else the record is replayed */
         tell_others(d->repl, d);
-    base_buf_fini(&d->mutations);
-    free(d);
+    delivery_free(d);
 }
 
 /* Each from an event of its own: stores and peers that answer at once must not become a recursion.
@@ -139,7 +146,10 @@ static void deliver_next(struct repl *repl, struct repli_timer *timer)
         part->deliveries_end = &part->deliveries;
     else
         repli_timer_arm_after(repl, timer, 0);
-    repli_write_settle(repl, &d->write);
+    if (d->deferred_us && !repli_may_replay(repl, &d->write, d->deferred_us))
+        delivery_free(d); /* the replay of the record sends what is still valid */
+    else
+        repli_write_replay(repl, &d->write, d->deferred_us);
 }
 
 static void deliver(struct repl *repl, struct view_write *w)
@@ -152,6 +162,7 @@ static void deliver(struct repl *repl, struct view_write *w)
     memcpy(d->id, w->head, sizeof d->id);
     d->table_id = w->partitions->table->id;
     d->token = base_token_get(w->partitions->pkey.data);
+    d->deferred_us = w->deferred_us;
     d->mutations = w->updates_bytes;
     base_buf_init(&w->updates_bytes, SIZE_MAX);
     d->write.what.mutations = base_buf_view(&d->mutations);
@@ -216,6 +227,8 @@ static int put_record(struct repl *repl, struct view_write *w)
         repli_batch_head_put(repl, w->head);
     else
         repli_batch_time_put(repl, w->head);
+    if (w->deferred_us)
+        base_put_le64(w->head + REPLI_BATCH_ID_LEN, (uint64_t)w->deferred_us);
     return repli_batchlog_put(repl, w->head, w->updates.count, updates, &w->group, &w->kept);
 }
 
@@ -256,6 +269,7 @@ static enum repl_answer write_all(struct repl *repl, struct view_write *w)
     w->writing = true;
     if (w->updates.count == 0)
         return submit_group(repl, w, w->outer->group);
+    w->deferred_us = repli_date_view_updates(repl, base_buf_view(&w->updates_bytes));
     int rc = repli_stamp(repl, &w->updates_bytes, w->outer->accepted_epoch);
     if (rc == BASE_OK)
         rc = base_buf_reserve(&w->group, w->outer->group.len + 2 * w->updates_bytes.len +
@@ -491,8 +505,7 @@ void repli_view_writes_close(struct repl *repl, struct repli_view_writes *part)
     repli_timer_disarm(repl, &part->timer);
     for (struct delivery *d; (d = part->deliveries) != NULL;) { /* their records stay */
         part->deliveries = d->next;
-        base_buf_fini(&d->mutations);
-        free(d);
+        delivery_free(d);
     }
     free(part);
 }

@@ -171,13 +171,21 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
  * (its tombstones may be gone). False: there is none. */
 bool repli_kept_next(struct repl *repl, struct base_reader *in, int64_t created_us, int64_t now_s,
                      struct base_mutation *m, struct base_slice *out);
+/* Returns whether repli_kept_next accepts all mutations of the write, and this node is not an old
+ * copy. An epoch that the node has just learned may have moved the purge horizon past them. */
+bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us);
+/* Returns the time in microseconds from which the age of these view updates counts, or 0 for now.
+ * They repeat cells of this node's rows. If the node may be an old copy that has not found out yet,
+ * they are as old as its data, so the purge horizon discards them if it has passed that data. */
+int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates);
 /* Writes mutations from hints or the batchlog as repli_write_settle does. `deferred_us` is the
  * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
  * inherit that time. If the write must be planned again and repli_kept_next no longer accepts all
  * of its mutations, it fails, and the caller filters them again at its next attempt. */
 void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us);
 /* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. A
- * hint that another member keeps for this node does not retain its age. */
+ * hint that another member stores for this node retains its age only if all members have
+ * REPL_FEATURE_DATED_HINTS. */
 void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
                           int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
                           void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
@@ -217,6 +225,7 @@ struct repli_writes {
     struct repli_timer drain;  /* armed while we drain and writes are under way */
     struct repli_timer replan; /* armed when an op is outdated and we have the newer epoch */
     uint64_t drained_ns;
+    uint64_t confirmed_until_ns; /* until then, view updates need no date (kept_mutations.c) */
     struct repli_telling
         *telling; /* keepers that are to hear that batches are done (logged_batch.c) */
     struct repli_timer tell;

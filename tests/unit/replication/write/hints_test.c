@@ -153,6 +153,36 @@ START_TEST(expiry)
 }
 END_TEST
 
+static void no_repair(struct cluster_options *o)
+{
+    o->config.repair_interval_ns = 0;
+}
+
+/* The host returns after the hints have expired (0) or before (1), by their original age. */
+START_TEST(forwarded_hints_keep_their_age)
+{
+    begin(
+        &(struct wt_options){
+            .nodes = 4, .rf = 4, .gc_grace_s = 200, .tombstone_gc = "timeout", .tune = no_repair},
+        3);
+    put_many(1, 0, 5, BASE_CL_QUORUM);
+    const uint64_t written_ns = w.now_ns;
+    cluster_run(&w, 100 * CLUSTER_S);
+    wt_begin_leave(1); /* it cannot finish while a member is down, but it forwards its hints */
+    cluster_run(&w, 10 * CLUSTER_S);
+    ck_assert_uint_eq(hints_for(1, 3), 0);
+    ck_assert_uint_gt(hints_for(0, 3) + hints_for(2, 3), 0);
+    cluster_node_kill(&w.nodes[1], false);
+    cluster_run(&w, written_ns + (_i ? 150 : 220) * CLUSTER_S - w.now_ns);
+    wt_start(3);
+    cluster_run(&w, 20 * CLUSTER_S);
+    /* The host streams the rows anyway, because its ranges are moving. */
+    ck_assert_uint_eq(hints_for(0, 3) + hints_for(2, 3), 0);
+    ck_assert_int_eq(wt_stats(0)->hints_dispatched + wt_stats(2)->hints_dispatched > 0, _i);
+    wt_end();
+}
+END_TEST
+
 START_TEST(truncated_and_dropped)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
@@ -621,6 +651,7 @@ int main(void)
     tcase_add_test(tcase, off);
     tcase_add_loop_test(tcase, any_by_a_hint, 0, 2);
     tcase_add_test(tcase, expiry);
+    tcase_add_loop_test(tcase, forwarded_hints_keep_their_age, 0, 2);
     tcase_add_loop_test(tcase, truncated_and_dropped, 0, 2);
     tcase_add_test(tcase, truncation_ignores_timestamps);
     tcase_add_test(tcase, deletion_fails_for_a_while);

@@ -136,7 +136,7 @@ static bool has_left(struct cluster_world *world, void *ctx)
     return repl_stage(world->nodes[*(size_t *)ctx].repl) == REPL_LEFT;
 }
 
-void wt_leave(size_t node)
+void wt_begin_leave(size_t node)
 {
     struct base_buf topology;
     base_buf_init(&topology, 1000);
@@ -146,8 +146,13 @@ void wt_leave(size_t node)
                      BASE_OK);
     wt_change(0, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
                                        .topology = base_buf_view(&topology)});
-    ck_assert(cluster_run_until(&w, has_left, &node, 300 * CLUSTER_S));
     base_buf_fini(&topology);
+}
+
+void wt_leave(size_t node)
+{
+    wt_begin_leave(node);
+    ck_assert(cluster_run_until(&w, has_left, &node, 300 * CLUSTER_S));
 }
 
 static bool knows(const struct cluster_node *node, const struct cluster_node *other)

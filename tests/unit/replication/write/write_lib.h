@@ -35,6 +35,8 @@ void wt_start_all(void);
 void wt_change(size_t node, struct base_change *change);
 /* A member hands its rows over and leaves; the first node asks for it. It still runs. */
 void wt_leave(size_t node);
+/* Starts the same, and returns as soon as the member is leaving. */
+void wt_begin_leave(size_t node);
 /* All that run know of each other who lives. */
 void wt_settle(void);
 

@@ -562,8 +562,9 @@ static void answered(struct repl *repl, struct repli_call *call, int rc,
 START_TEST(garbage_bodies)
 {
     static const enum repl_verb verbs[] = {
-        REPL_VERB_WRITE, REPL_VERB_REPAIR, REPL_VERB_HINTED,     REPL_VERB_WRITE_IF,
-        REPL_VERB_HINT,  REPL_VERB_BATCH,  REPL_VERB_BATCH_DONE, REPL_VERB_WRITE_BATCH};
+        REPL_VERB_WRITE,      REPL_VERB_REPAIR,      REPL_VERB_HINTED,
+        REPL_VERB_WRITE_IF,   REPL_VERB_HINT,        REPL_VERB_BATCH,
+        REPL_VERB_BATCH_DONE, REPL_VERB_WRITE_BATCH, REPL_VERB_HINT_DATED};
     bool has_head = verbs[_i] == REPL_VERB_BATCH || verbs[_i] == REPL_VERB_WRITE_BATCH;
     enum repl_verb verb = verbs[_i];
     begin(2, 1, 2);
@@ -572,7 +573,9 @@ START_TEST(garbage_bodies)
     wt_write_init(&t, BASE_CL_ONE);
     wt_add(&t, 0, 1, 1, "value", 0);
     base_buf_init(&body, 4096);
-    if (verb == REPL_VERB_HINT)
+    if (verb == REPL_VERB_HINT_DATED)
+        ck_assert_int_eq(base_buf_put(&body, "TIMEtime", 8), BASE_OK);
+    if (verb == REPL_VERB_HINT || verb == REPL_VERB_HINT_DATED)
         ck_assert_int_eq(base_buf_put(&body, w.nodes[0].host_id.b, 16), BASE_OK);
     if (verb == REPL_VERB_WRITE_IF)
         ck_assert_int_eq(base_buf_put(&body, "\x03\x01\x02\x00", 4),
@@ -665,7 +668,7 @@ int main(void)
     tcase_add_test(tcase, condition_without_its_replica);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("garbage");
-    tcase_add_loop_test(tcase, garbage_bodies, 0, 8);
+    tcase_add_loop_test(tcase, garbage_bodies, 0, 9);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }
