@@ -151,11 +151,27 @@ static bool waits_for_epoch(uint8_t verb)
     return verb >= BASE_COUNT(verbs) || verbs[verb].waits;
 }
 
+/* Returns whether the request must wait in `behind` until this node has caught up: with the
+ * sender, or with the cluster if it is a client's write that could be acknowledged and lost. */
+static bool must_wait(struct repl *repl, const struct repl_inbound *in)
+{
+    const uint8_t verb = in->message.verb;
+    if (in->message.epoch > repl_epoch(repl))
+        return waits_for_epoch(verb);
+    return (verb == REPL_VERB_WRITE || verb == REPL_VERB_WRITE_BATCH) &&
+           !repli_gossip_allows_writes(repl);
+}
+
 static void arm_behind(struct repl *repl)
 {
     uint64_t first = UINT64_MAX;
-    for (const struct repl_inbound *in = repl->behind; in; in = in->next)
-        first = in->deadline_ns < first ? in->deadline_ns : first;
+    for (const struct repl_inbound *in = repl->behind; in; in = in->next) {
+        /* A request that is not ahead of this node waits for repli_gossip_allows_writes. */
+        const uint64_t due_ns = in->message.epoch > repl_epoch(repl)
+                                    ? in->deadline_ns
+                                    : repli_now(repl) + REPLI_CATCH_UP_POLL_NS;
+        first = due_ns < first ? due_ns : first;
+    }
     if (first == UINT64_MAX)
         repli_timer_disarm(repl, &repl->behind_timer);
     else
@@ -174,7 +190,7 @@ static void behind_on_epoch(struct repl *repl)
         if (repli_is_expired(repl, list)) {
             repl->stats.messages_expired++;
             repli_drop(repl, list);
-        } else if (list->message.epoch <= repl_epoch(repl)) {
+        } else if (!must_wait(repl, list)) {
             dispatch(repl, list);
         } else {
             *repl->behind_end = list;
@@ -204,7 +220,7 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repli_event_begin(repl);
     repl->stats.messages_received++;
     in->next = NULL;
-    bool later = in->message.epoch > repl_epoch(repl) && waits_for_epoch(in->message.verb);
+    bool later = !repl->closing && must_wait(repl, in);
     if (repl->closing || repli_is_guest(repl)) {
         repli_drop(repl, in);
     } else if (repli_is_expired(repl, in)) {

@@ -749,6 +749,7 @@ static void gossip_start(struct repl *repl)
         return;
     struct repli_gossip *gossip = repl->gossip;
     gossip->started_ns = repli_now(repl);
+    gossip->is_catching_up = others(gossip) > 0;
     gossip->starts_until_ns = repli_now(repl) + HOPE_INTERVALS * repl->config.gossip_interval_ns;
     for (size_t i = 0; i < gossip->count; i++)
         gossip->peers[i]->hoped_until_ns = gossip->starts_until_ns;

@@ -54,6 +54,13 @@ void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count);
 
 extern const struct repli_part repli_snitch_part;
 
+/* Returns false after a start while this node may still learn of a TRUNCATE that it missed
+ * (docs/decisions/0006-truncate-by-epoch.md). The node must acknowledge no write meanwhile, because
+ * it would discard the write later. No event announces the change: call it again every
+ * REPLI_CATCH_UP_POLL_NS. Always returns true on a coordinator-only node. */
+bool repli_gossip_allows_writes(struct repl *repl);
+#define REPLI_CATCH_UP_POLL_NS UINT64_C(5000000)
+
 extern const struct repli_part repli_gossip_part;
 
 #endif

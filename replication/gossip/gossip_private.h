@@ -47,6 +47,7 @@ struct repli_gossip_peer {
     struct repli_gossip_peer *queue_next;
 };
 struct repli_gossip {
+    bool is_catching_up; /* from a start with other members until their epoch is reached */
     /* of the ring's members, ascending by host id, ourselves among them */
     struct repli_gossip_peer **peers;
     size_t count;

@@ -35,6 +35,26 @@ static uint64_t known_epoch(const struct repli_gossip_peer *peer)
     return peer->heard_epoch > peer->state.epoch ? peer->heard_epoch : peer->state.epoch;
 }
 
+bool repli_gossip_allows_writes(struct repl *repl)
+{
+    struct repli_gossip *gossip = repl->gossip;
+    bool has_contact = false;
+    if (!gossip || BASE_LIKELY(!gossip->is_catching_up))
+        return true;
+    for (size_t i = 0; i < gossip->count; i++) {
+        const struct repli_gossip_peer *peer = gossip->peers[i];
+        if (!peer->self && known_epoch(peer) > repl_epoch(repl) &&
+            repli_gossip_is_alive(repl, peer->host_id))
+            return false;
+        has_contact |= peer->alive;
+    }
+    if (!has_contact) /* an isolated node serves, and a waiting write must still have time */
+        return repli_now(repl) - gossip->started_ns >= repl->config.write_timeout_ns / 2;
+    /* The first member to respond may have missed the same entries, so the others are awaited. */
+    gossip->is_catching_up = !repl_is_seen_by_peers(repl);
+    return !gossip->is_catching_up;
+}
+
 /* Drivers wait until all members tell one schema version: sooner than by gossip's rounds, since a
  * change is told with messages. */
 void repli_gossip_heard_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch)

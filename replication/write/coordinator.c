@@ -311,6 +311,15 @@ static void op_outdated(struct repl *repl, struct repli_write_op *op)
         repli_timer_arm_after(repl, &repl->writes->replan, 0);
 }
 
+/* Makes the op wait, as an outdated one does, until this node has caught up after its start. */
+static void op_delay(struct repl *repl, struct repli_write_op *op)
+{
+    op->outdated = op->is_delayed = true;
+    repli_timer_arm(repl, &op->timer, op->deadline_ns);
+    if (!repli_timer_is_armed(&repl->writes->replan))
+        repli_timer_arm_after(repl, &repl->writes->replan, REPLI_CATCH_UP_POLL_NS);
+}
+
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply)
 {
@@ -626,7 +635,9 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     }
     op->pending = 1;
     drain_look(repl); /* the node's own writes go on */
-    if (op->log == REPLI_LOG_KEEPERS)
+    if (origin != BY_NODE && !repli_gossip_allows_writes(repl))
+        op_delay(repl, op);
+    else if (op->log == REPLI_LOG_KEEPERS)
         start_log(repl, op);
     else
         send_all(repl, op);
@@ -686,9 +697,12 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
 
 static void replan_fired(struct repl *repl, struct repli_timer *timer)
 {
-    (void)timer;
+    const bool allows_writes = repli_gossip_allows_writes(repl);
     for (struct repli_write_op *op = repl->writes->ops; op;) {
-        if (!op->write || !op->outdated || repl_epoch(repl) <= op->epoch) {
+        if (op->is_delayed && !allows_writes)
+            repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
+        const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
+        if (!op->write || !op->outdated || !is_due) {
             op = op->next;
             continue;
         }

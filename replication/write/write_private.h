@@ -140,8 +140,9 @@ struct repli_write_op {
     bool is_local; /* this node is the only replica of all mutations */
     bool untimed;  /* something under way has no timer of its own */
     bool outdated; /* a replica says that owners have changed since it was planned */
-    bool dropped;  /* planned anew, as another op */
-    bool again;    /* … and this is that one */
+    bool is_delayed; /* nothing is sent; it is planned again after repli_gossip_allows_writes */
+    bool dropped;    /* planned anew, as another op */
+    bool again;      /* … and this is that one */
     enum repli_log log;
     bool logged;       /* the keepers have it; REPLICAS: one of them */
     char failure[160]; /* what the first replica that failed said */

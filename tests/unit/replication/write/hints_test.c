@@ -241,6 +241,43 @@ START_TEST(truncation_ignores_timestamps)
 }
 END_TEST
 
+/* A replica that missed a TRUNCATE restarts, and its messages are slow. At once it coordinates a
+ * plain write (0) or a counter update (1), or it receives the write of a coordinator-only node that
+ * missed the TRUNCATE too (2). */
+START_TEST(write_after_a_missed_truncation_survives)
+{
+    const size_t coordinator = _i == 2 ? 3 : 2;
+    struct wt_write t;
+    begin(&(struct wt_options){.nodes = 3, .guests = 1, .rf = 3, .counters = _i == 1}, 4);
+    cluster_node_kill(&w.nodes[2], false);
+    wt_isolate(3, true);
+    struct base_change change = {.kind = BASE_CHANGE_TABLE_TRUNCATE,
+                                 .keyspace = wt_table->keyspace,
+                                 .name = wt_table->name,
+                                 .table_id = wt_table->id,
+                                 .time_us = cluster_node_timestamp(&w.nodes[0])};
+    wt_change(0, &change);
+    wt_isolate(3, false);
+    for (size_t from = 0; from < 2; from++)
+        for (size_t to = 2; to < 4; to++)
+            cluster_link(&w, from, to)->slow = 100;
+    wt_start(2);
+    ck_assert_uint_lt(repl_epoch(w.nodes[coordinator].repl), repl_epoch(w.nodes[0].repl));
+    wt_write_init(&t, BASE_CL_ONE);
+    if (_i == 1)
+        wt_add_count(&t, coordinator, 1, 1, 7);
+    else
+        wt_add(&t, coordinator, 1, 1, "7", 0);
+    wt_begin(&t, coordinator);
+    ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
+    wt_write_fini(&t);
+    cluster_heal_links(&w);
+    cluster_run(&w, 10 * CLUSTER_S);
+    ck_assert_str_eq(wt_look(0, 1, BASE_CL_ALL), "7");
+    wt_end();
+}
+END_TEST
+
 /* Hints that were handed over and could not be deleted then are deleted later (found by
  * tests/sim/cluster_sim). */
 START_TEST(deletion_fails_for_a_while)
@@ -654,6 +691,7 @@ int main(void)
     tcase_add_loop_test(tcase, forwarded_hints_keep_their_age, 0, 2);
     tcase_add_loop_test(tcase, truncated_and_dropped, 0, 2);
     tcase_add_test(tcase, truncation_ignores_timestamps);
+    tcase_add_loop_test(tcase, write_after_a_missed_truncation_survives, 0, 3);
     tcase_add_test(tcase, deletion_fails_for_a_while);
     tcase_add_loop_test(tcase, paused_resumed_truncated, 0, 2);
     tcase_add_loop_test(tcase, crashes_on_the_way, 0, 4);
