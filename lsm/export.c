@@ -65,7 +65,9 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     *out = (struct lsm_export_info){0};
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "an export: there is no such table here");
-    int rc = lsmi_fences_check(table, tokens, count, err);
+    int rc = lsmi_table_check_suspended(table, err);
+    if (rc == BASE_OK)
+        rc = lsmi_fences_check(table, tokens, count, err);
     if (rc == BASE_OK)
         rc = lsm_flush(store, table, wait, err);
     struct lsmi_export *export = rc == BASE_OK ? export_new(table, tokens, count, out) : NULL;

@@ -237,6 +237,8 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
         pthread_mutex_lock(&store->manifest_lock);
         rc = lsm_table_check_epoch(import->table, epoch, err);
         if (rc == BASE_OK)
+            rc = lsmi_table_check_suspended(import->table, err);
+        if (rc == BASE_OK)
             rc = commit_locked(import, &old, err);
         pthread_mutex_unlock(&store->manifest_lock);
         lsmi_view_release(old);

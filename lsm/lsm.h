@@ -96,6 +96,10 @@ BASE_MUST int lsm_table_drop(struct lsm_store *store, struct lsm_table *table,
 /* Remove all data written before now: flush nothing, forget memtables and SSTables. Durable on
  * return. */
 BASE_MUST int lsm_table_truncate(struct lsm_table *table, struct base_err *err);
+/* Suspends a table whose truncation has failed, or resumes it. A suspended table reads as empty.
+ * Writes, imports, exports and reads with extra sources fail with NOSPACE. The state is not
+ * durable, and lsm_table_truncate does not change it. Any thread may call this. */
+void lsm_table_set_suspended(struct lsm_table *table, bool is_suspended);
 /* Records that the table is truncated at the metadata epoch `epoch`; a smaller value than before
  * has no effect. On return, no write accepted under an earlier epoch enters the table any more (see
  * lsm_write_at). Call it before lsm_table_truncate and again after each lsm_table_open, because the

@@ -297,6 +297,16 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
         close_all(extra, extra_count);
         return base_err_no_memory(err, "read");
     }
+    if (BASE_UNLIKELY(atomic_load(&table->is_suspended)) && !extra_count) {
+        *out = &s->source; /* without a view it is at its end */
+        return BASE_OK;
+    }
+    int rc = extra_count ? lsmi_table_check_suspended(table, err) : BASE_OK;
+    if (rc != BASE_OK) {
+        close_all(extra, extra_count);
+        stream_close(&s->source);
+        return rc;
+    }
     s->store = table->store;
     atomic_fetch_add_explicit(&s->store->open_reads, 1, memory_order_relaxed);
     struct lsmi_desc *indexed = NULL;
@@ -336,7 +346,6 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
         s->options.purge.gone = s->desc->desc.gone;
         s->options.purge.gone_count = s->desc->desc.gone_count;
     }
-    int rc = BASE_OK;
     if (BASE_UNLIKELY(s->fence.id != 0) && (rc = clip_at_fence(s, &cmd, salvaged, err)) != BASE_OK)
         close_all(extra, extra_count);
     else if (BASE_UNLIKELY(cmd->row_keys.len && !extra_count))

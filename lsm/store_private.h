@@ -177,6 +177,7 @@ struct lsm_table {
     bool is_fenced;      /* one of them is not empty */
     bool dropped;
     bool truncating;
+    atomic_bool is_suspended;         /* lsm_table_set_suspended */
     _Atomic uint64_t truncated_epoch; /* changes under switch_lock exclusive */
     struct lsmi_flush flush;
     struct lsmi_compact compact;
@@ -319,6 +320,8 @@ void lsmi_fences_prune(struct lsm_table *table);
 
 /* table.c. */
 
+/* Returns NOSPACE if the table is suspended, otherwise OK. */
+BASE_MUST int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err);
 struct lsmi_view *lsmi_view_acquire(struct lsm_table *table);
 void lsmi_view_release(struct lsmi_view *view);
 /* A view of these (references are added); NULL when out of memory. */

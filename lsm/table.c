@@ -575,6 +575,24 @@ int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_e
         (unsigned long long)epoch, (unsigned long long)truncated);
 }
 
+void lsm_table_set_suspended(struct lsm_table *table, bool is_suspended)
+{
+    atomic_store(&table->is_suspended, is_suspended);
+}
+
+int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err)
+{
+    if (BASE_LIKELY(!atomic_load(&table->is_suspended)))
+        return BASE_OK;
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    int rc = base_err_set(err, BASE_E_NOSPACE,
+                          "table %s is unavailable until its TRUNCATE is recorded on disk; free "
+                          "some space and try again",
+                          desc->desc.name);
+    lsmi_desc_release(desc);
+    return rc;
+}
+
 int lsm_table_truncate(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;

@@ -247,6 +247,9 @@ static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slic
             atomic_load_explicit(&table->truncated_epoch, memory_order_relaxed);
         if (BASE_UNLIKELY(epoch < truncated))
             return lsm_table_check_epoch(table, epoch, err);
+        int rc = lsmi_table_check_suspended(table, err);
+        if (BASE_UNLIKELY(rc != BASE_OK))
+            return rc;
         index->truncated_count += base_mutation_is_truncated(&m, truncated);
         if (n == 0)
             *first = m;

@@ -209,7 +209,11 @@ static int close_store(struct node *node)
         return BASE_OK;
     bool flushed = node->temporary || flush_unlogged(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
+    pthread_mutex_lock(&node->ddl_mutex); /* keeps truncation_job away from the store */
     int rc = lsm_close(node->store, node->temporary ? UINT64_MAX : CLOSE_FLUSH_OVER_BYTES, &err);
+    if (rc != BASE_E_BUSY)
+        atomic_store(&node->has_unfinished_truncation, false); /* the next owner finishes it */
+    pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_E_BUSY)
         return rc;
     if (rc != BASE_OK)
@@ -315,8 +319,6 @@ static int own(struct node *node, const struct nodei_daemon *daemon, struct base
         rc = replay_log(node, err);
     if (rc == BASE_OK)
         rc = nodei_schema_heal(node, err);
-    if (rc == BASE_OK)
-        nodei_progress_advance(node, node->schema->epoch, 0);
     if (rc == BASE_OK)
         rc = node->settings.listens
                  ? nodei_cluster_open(node, node->settings.seeds, daemon, nodei_services, err)

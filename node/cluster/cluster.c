@@ -289,6 +289,9 @@ static void report_degraded(void *ctx, struct base_degraded *report)
     struct nodei_cluster *cluster = ctx;
     const int accept_errno = net_loop_get_accept_error(cluster->loop);
     lsm_report_degraded(cluster->node->store, report);
+    if (atomic_load(&cluster->node->has_unfinished_truncation))
+        base_degraded_add(report, BASE_DEGRADED_DISK_FULL,
+                          "a TRUNCATE cannot be completed until there is space");
     nodei_work_report_degraded(&cluster->work, report);
     if (accept_errno)
         base_degraded_add(report, BASE_DEGRADED_CONNECTIONS_REFUSED,

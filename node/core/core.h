@@ -221,7 +221,11 @@ struct node {
     struct nodei_timestamps timestamps;
     struct nodei_counting counting;
 
-    pthread_mutex_t ddl_mutex;    /* one schema change at a time; held over I/O */
+    pthread_mutex_t ddl_mutex; /* one schema change at a time; held over I/O */
+    /* What a full disk has left unfinished (schema.c); changed under ddl_mutex. */
+    atomic_bool has_unfinished_truncation;
+    bool has_void_rows, is_truncation_posted;
+    struct base_job truncation_job;
     pthread_mutex_t schema_mutex; /* the pointer below; held for a moment */
     struct base_schema *schema;
     _Atomic uint64_t schema_epoch;                 /* of `schema` */
@@ -429,7 +433,8 @@ static inline bool nodei_interrupted(const struct node_session *session)
 
 /* Read the schema from the catalog and open its tables in the store (before replay). */
 BASE_MUST int nodei_schema_open(struct node *node, struct base_err *err);
-/* After replay: finish what a crash cut off between the catalog and the store. */
+/* After replay: finish what a crash cut off between the catalog and the store, and record the
+ * progress. Work that fails for lack of disk space is deferred, and the result is then OK. */
 BASE_MUST int nodei_schema_heal(struct node *node, struct base_err *err);
 /* Returns whether the table was truncated between two of its snapshots. */
 bool nodei_was_truncated(const struct base_table *before, const struct base_table *after);

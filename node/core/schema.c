@@ -20,6 +20,11 @@
  *  - Rows that are void because others repaired without this node: at each start, while it is left
  *    out (ring_is_void).
  *
+ * If the disk is too full to finish a truncation, the node starts all the same. The tables are
+ * suspended (lsm_table_set_suspended), because the next start would remove what is written to them,
+ * and a job retries every second. No further change is recorded until then, because a start looks
+ * only at the last one. Void rows, which nothing reads, are removed before the next change.
+ *
  * Before a change is published, its epoch is recorded in the store (node/core/progress.h). A start
  * therefore never removes tables or repeats a truncation because the catalog has gone back. */
 #include <stdio.h>
@@ -38,6 +43,7 @@
 
 #define TRUNCATED_EPOCH "truncated_epoch"
 #define TRUNCATING "truncating"
+#define TRUNCATION_RETRY_NS UINT64_C(1000000000)
 #define RING_SIZE_MAX ((size_t)64 << 20)
 
 /* Snapshots. */
@@ -207,7 +213,14 @@ int nodei_schema_open(struct node *node, struct base_err *err)
     return rc;
 }
 
-/* With its materialized views. */
+static void set_suspended(struct node *node, struct base_uuid id, bool is_suspended)
+{
+    struct lsm_table *stored = lsm_table_find(node->store, id);
+    if (stored)
+        lsm_table_set_suspended(stored, is_suspended);
+}
+
+/* With its materialized views. After a failure they are suspended until a repetition succeeds. */
 static int truncate_table(struct node *node, const struct base_schema *schema, struct base_uuid id,
                           uint64_t epoch, struct base_err *err)
 {
@@ -220,10 +233,14 @@ static int truncate_table(struct node *node, const struct base_schema *schema, s
     }
     if (rc == BASE_OK && !node->is_secondary)
         rc = cat_local_put_i64(node->catalog, TRUNCATED_EPOCH, (int64_t)epoch, err);
+    for (size_t i = 0; table && i < table->view_count; i++)
+        set_suspended(node, table->views[i]->id, rc != BASE_OK);
+    set_suspended(node, id, rc != BASE_OK);
     return rc;
 }
 
-/* Those that `ids` names, each 16 bytes; then they are named no more. */
+/* Those that `ids` names, each 16 bytes; then they are named no more. After a failure they are
+ * suspended until a repetition succeeds. */
 static int truncate_named(struct node *node, struct base_slice ids, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -234,9 +251,14 @@ static int truncate_named(struct node *node, struct base_slice ids, struct base_
         if (stored)
             rc = lsm_table_truncate(stored, err);
     }
-    return rc == BASE_OK && ids.len && !node->is_secondary
-               ? cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err)
-               : rc;
+    if (rc == BASE_OK && ids.len && !node->is_secondary)
+        rc = cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err);
+    for (size_t at = 0; ids.len - at >= 16; at += 16) {
+        struct base_uuid id;
+        memcpy(id.b, ids.data + at, 16);
+        set_suspended(node, id, rc != BASE_OK);
+    }
+    return rc;
 }
 
 int nodei_ring_load(struct node *node, struct ring_state **ring, struct base_err *err)
@@ -276,7 +298,7 @@ static int heal_install(struct node *node, bool is_carried_out, struct base_err 
     int rc = cat_local_get(node->catalog, TRUNCATING, &ids, err);
     if (rc == BASE_OK && !is_carried_out)
         rc = truncate_named(node, base_buf_view(&ids), err);
-    else if (rc == BASE_OK && !node->is_secondary)
+    else if (rc == BASE_OK && ids.len && !node->is_secondary)
         rc = cat_local_put(node->catalog, TRUNCATING, (struct base_slice){0}, err);
     base_buf_fini(&ids);
     if (rc != BASE_E_NOTFOUND)
@@ -295,7 +317,7 @@ static int has_last_entry(struct node *node, bool *out, struct base_err *err)
     return rc;
 }
 
-int nodei_schema_heal(struct node *node, struct base_err *err)
+static int heal_truncations(struct node *node, struct base_err *err)
 {
     uint64_t epoch = node->schema->epoch;
     int64_t truncated = 0;
@@ -304,8 +326,6 @@ int nodei_schema_heal(struct node *node, struct base_err *err)
         return BASE_OK;
     const bool is_carried_out = nodei_progress_read(node).epoch >= epoch;
     int rc = heal_install(node, is_carried_out, err);
-    if (rc == BASE_OK)
-        rc = heal_left_out(node, err);
     if (rc == BASE_OK)
         rc = has_last_entry(node, &there, err);
     if (rc != BASE_OK || !there)
@@ -331,6 +351,85 @@ int nodei_schema_heal(struct node *node, struct base_err *err)
     return rc == BASE_OK
                ? BASE_OK
                : base_err_wrap(err, rc, "the last schema change, %llu", (unsigned long long)epoch);
+}
+
+/* Repeats a deferred truncation, if there is one. The caller holds ddl_mutex. */
+static int finish_truncation(struct node *node, struct base_err *err)
+{
+    if (!atomic_load(&node->has_unfinished_truncation))
+        return BASE_OK;
+    int rc = heal_truncations(node, err);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "finish an earlier TRUNCATE");
+    nodei_progress_advance(node, node->schema->epoch, 0);
+    atomic_store(&node->has_unfinished_truncation, false);
+    base_logf(node->log, BASE_LOG_INFO, "the deferred TRUNCATE is complete");
+    return BASE_OK;
+}
+
+static enum base_step retry_truncation(struct base_job *job)
+{
+    struct node *node = BASE_CONTAINER(job, struct node, truncation_job);
+    struct base_err err = {0};
+    if (pthread_mutex_trylock(&node->ddl_mutex) != 0) /* its holder may be waiting for this lane */
+        return BASE_STEP_WAIT;
+    const bool is_done = finish_truncation(node, &err) == BASE_OK;
+    node->is_truncation_posted = !is_done;
+    pthread_mutex_unlock(&node->ddl_mutex);
+    return is_done ? BASE_STEP_DONE : BASE_STEP_WAIT;
+}
+
+static void cancel_truncation(struct base_job *job)
+{
+    BASE_CONTAINER(job, struct node, truncation_job)->is_truncation_posted = false;
+}
+
+/* Starts retrying the last change's truncation. The caller holds ddl_mutex, or is opening the node.
+ */
+static void defer_truncation(struct node *node, const struct base_err *cause)
+{
+    base_logf(node->log, BASE_LOG_WARN,
+              "a TRUNCATE cannot be completed and is retried every second; until then its tables "
+              "are empty and refuse writes, and the schema cannot change (%s)",
+              cause->text);
+    atomic_store(&node->has_unfinished_truncation, true);
+    if (node->is_truncation_posted)
+        return;
+    node->is_truncation_posted = true;
+    node->truncation_job = (struct base_job){.step = retry_truncation,
+                                             .cancelled = cancel_truncation,
+                                             .name = "truncate",
+                                             .delay_ns = TRUNCATION_RETRY_NS,
+                                             .lane = BASE_LANE_FLUSH};
+    base_executor_post(node->executor, &node->truncation_job);
+}
+
+int nodei_schema_heal(struct node *node, struct base_err *err)
+{
+    int rc = heal_left_out(node, err);
+    node->has_void_rows = rc == BASE_E_NOSPACE;
+    if (rc != BASE_OK && !node->has_void_rows)
+        return rc;
+    base_err_clear(err);
+    rc = heal_truncations(node, err);
+    if (rc == BASE_OK && !node->is_secondary)
+        nodei_progress_advance(node, node->schema->epoch, 0);
+    if (rc != BASE_E_NOSPACE)
+        return rc;
+    defer_truncation(node, err);
+    base_err_clear(err);
+    return BASE_OK;
+}
+
+/* Completes the deferred work that must precede the next change. The caller holds ddl_mutex. */
+static int finish_deferred(struct node *node, struct base_err *err)
+{
+    int rc = finish_truncation(node, err);
+    if (rc == BASE_OK && node->has_void_rows) {
+        rc = heal_left_out(node, err);
+        node->has_void_rows = rc != BASE_OK;
+    }
+    return rc;
 }
 
 /* Applying a change. */
@@ -441,7 +540,9 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
     bool drops =
         change->kind == BASE_CHANGE_TABLE_DROP || change->kind == BASE_CHANGE_KEYSPACE_DROP;
     bool new_view = after->view_count > before->view_count;
-    int rc = prepare_store(node, change, after, err);
+    int rc = finish_deferred(node, err);
+    if (rc == BASE_OK)
+        rc = prepare_store(node, change, after, err);
     if (rc == BASE_OK) {
         const struct cat_log_keep keep = {.entries = node->settings.metadata_log_entries,
                                           .bytes = REPL_LOG_BYTES_MAX,
@@ -465,6 +566,8 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
         nodei_progress_advance(node, after->epoch, 0);
     else
         base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
+    if (rc != BASE_OK && change->kind == BASE_CHANGE_TABLE_TRUNCATE)
+        defer_truncation(node, err);
     nodei_schema_publish(node, base_schema_acquire(after));
     if (drops || new_view) /* who writes without the view is through before it is built */
         nodei_wait_for_sessions(node, after->epoch);
@@ -566,6 +669,8 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
                                              .schema_after = op->schema_after,
                                              .ring_before = op->ring_before,
                                              .ring_after = op->ring_after};
+    if (rc == BASE_OK)
+        rc = finish_deferred(node, err);
     if (rc == BASE_OK && !is_published)
         rc = nodei_discard_before_change(&change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
