@@ -508,6 +508,9 @@ int main(void)
     tcase_add_loop_test(hand, coordinator_dies, 0, 60);
     tcase_add_loop_test(hand, dropped, 0, 10);
     tcase_add_loop_test(hand, member_leaves, 0, 10);
+    /* In these two runs a minority holds a write whose outcome is reported as unknown. */
+    tcase_add_loop_test(hand, member_leaves, 24, 25);
+    tcase_add_loop_test(hand, member_leaves, 68, 69);
     suite_add_tcase(s, hand);
     TCase *random = tcase_create("linearizable");
     tcase_set_timeout(random, 600);
