@@ -241,7 +241,7 @@ START_TEST(truncation_ignores_timestamps)
 }
 END_TEST
 
-/* A replica that missed a TRUNCATE restarts, and its messages are slow. At once it coordinates a
+/* A replica that missed a TRUNCATE restarts, and its peers respond late. At once it coordinates a
  * plain write (0) or a counter update (1), or it receives the write of a coordinator-only node that
  * missed the TRUNCATE too (2). */
 START_TEST(write_after_a_missed_truncation_survives)
@@ -257,10 +257,10 @@ START_TEST(write_after_a_missed_truncation_survives)
                                  .table_id = wt_table->id,
                                  .time_us = cluster_node_timestamp(&w.nodes[0])};
     wt_change(0, &change);
+    cluster_run(&w, 100 * CLUSTER_MS); /* wt_change does not wait for the other replica */
     wt_isolate(3, false);
-    for (size_t from = 0; from < 2; from++)
-        for (size_t to = 2; to < 4; to++)
-            cluster_link(&w, from, to)->slow = 100;
+    cluster_node_pause(&w.nodes[0]);
+    cluster_node_pause(&w.nodes[1]);
     wt_start(2);
     ck_assert_uint_lt(repl_epoch(w.nodes[coordinator].repl), repl_epoch(w.nodes[0].repl));
     wt_write_init(&t, BASE_CL_ONE);
@@ -269,9 +269,11 @@ START_TEST(write_after_a_missed_truncation_survives)
     else
         wt_add(&t, coordinator, 1, 1, "7", 0);
     wt_begin(&t, coordinator);
+    cluster_run(&w, 200 * CLUSTER_MS);
+    cluster_node_resume(&w.nodes[0]);
+    cluster_node_resume(&w.nodes[1]);
     ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
     wt_write_fini(&t);
-    cluster_heal_links(&w);
     cluster_run(&w, 10 * CLUSTER_S);
     ck_assert_str_eq(wt_look(0, 1, BASE_CL_ALL), "7");
     wt_end();
