@@ -12,10 +12,15 @@
  *  2. a range whose owners are all gone has no move: there is nothing to wait for;
  *  3. where nobody is to own a range (its data centre has no members) those that do keep it: it
  *     moves from them to them, until there is somebody;
- *  4. all of it follows from snapshots and change: every node has the same moves. */
+ *  4. all of it follows from snapshots and change: every node has the same moves;
+ *  5. if replicas leave a range without a successor, every remaining replica lacks rows: a write
+ *     may have been acknowledged by the departing replicas alone. */
 #include "base/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring_private.h"
+
+/* Invariant 5 applies once all members speak this version, because of invariant 4. */
+#define VERSION_WITH_HANDOVER 3u
 
 const struct ring_moves *ring_moves_of(const struct ring_state *state, struct base_slice keyspace)
 {
@@ -175,6 +180,7 @@ struct maker {
     struct draft from, to, lacking;
     struct draft were;          /* `to`, before some of them were left out */
     struct draft reads, writes; /* before the change */
+    bool per_dc;                /* the keyspace has, or had, a factor for each data centre */
     struct made *made;
 };
 
@@ -237,6 +243,18 @@ static bool is_short(const struct ring_state *state, const struct ring_set *from
            count_in(state, to, dc) / 2 < count_in(state, from, dc) / 2;
 }
 
+/* Returns true if the range loses replicas without a successor (5): there will be fewer, or a data
+ * centre will have none. */
+static bool needs_handover(const struct maker *m, const struct ring_set *target)
+{
+    const struct ring_state *state = m->step->next;
+    const struct ring_set *from = &m->from.set;
+    bool shrinks = target->count < from->count;
+    for (uint16_t i = 0; m->per_dc && !shrinks && i < from->count; i++)
+        shrinks = count_in(state, target, &state->members[from->members[i]].dc) == 0;
+    return shrinks && ring_version(m->step->before) >= VERSION_WITH_HANDOVER;
+}
+
 /* Who of `target` has to copy. Those of `from` missed at most a minority of what was written, and
  * so did newcomers that were ready, with the others of `to`. But both sets' minorities together may
  * be a majority: so where some come from each, the fewer copy. */
@@ -253,13 +271,13 @@ static void find_lacking(struct maker *m, const struct ring_set *target, bool re
         returning += retargets && before && !after;
         ready += !before && after;
     }
-    bool by_from = ready < returning;
+    bool by_from = ready < returning, all_copy = needs_handover(m, target);
     draft_clear(&m->lacking);
     for (uint16_t i = 0; i < target->count; i++) {
         uint16_t member = target->members[i];
         bool before = ring_set_has(&m->from.set, member), after = ring_set_has(&m->to.set, member),
              has_rows = ready == 0 || by_from ? before : after;
-        if (!has_rows || is_short(state, &m->from.set, target, member) ||
+        if (all_copy || !has_rows || is_short(state, &m->from.set, target, member) ||
             (ready && !by_from && is_short(state, &m->were.set, target, member)))
             draft_put(&m->lacking, member);
     }
@@ -375,6 +393,7 @@ static int walk(struct maker *m, const struct ring_placement *old, const struct 
 {
     int64_t after = INT64_MIN;
     int rc = BASE_OK;
+    m->per_dc = old->per_dc || new->per_dc;
     for (size_t i = 0, k = 0, s = 0; rc == BASE_OK && i < old->range_count;) {
         const struct ring_range *was = &old->ranges[i], *is = &new->ranges[k];
         int64_t upto = was->upto < is->upto ? was->upto : is->upto;

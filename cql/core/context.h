@@ -11,6 +11,7 @@ struct base_schema;
 struct cql_centre {
     struct base_slice name;
     unsigned members;
+    unsigned down; /* how many of the members are marked down */
 };
 struct cql_context {
     const struct base_schema *schema;

@@ -99,6 +99,22 @@ static void drop_zeros(struct cqli_map *map)
     map->count = kept;
 }
 
+/* Warns of each data centre that loses its replicas while some of its nodes are down. */
+static void warn_of_dropped_centres(struct cqli_analysis *a, const struct base_options *old,
+                                    const struct cqli_map *now)
+{
+    for (size_t i = 0; i < old->count; i++) {
+        const struct cql_centre *centre = find_centre(a->context, old->items[i].key);
+        if (centre && centre->down && !has_option(now, centre->name))
+            cqli_ddl_warn(a,
+                          "Datacenter %.*s is removed from keyspace %.*s while %u of its %u nodes "
+                          "are down: writes that only those nodes have are lost if the ranges move "
+                          "without them",
+                          BASE_SLICE_ARG(centre->name), BASE_SLICE_ARG(a->statement->target.name),
+                          centre->down, centre->members);
+    }
+}
+
 static int topology_strategy(struct cqli_analysis *a, const struct base_options *old,
                              struct cqli_map *map)
 {
@@ -123,6 +139,7 @@ static int topology_strategy(struct cqli_analysis *a, const struct base_options 
                               BASE_SLICE_ARG(map->items[i].key),
                               BASE_SLICE_ARG(a->statement->target.name));
     drop_zeros(map);
+    warn_of_dropped_centres(a, old, map);
     if (rc == BASE_OK && map->count == 0)
         rc = base_err_set(a->err, BASE_E_CONFIG,
                           "Configuration for at least one datacenter must be present");

@@ -79,6 +79,7 @@ static void list_centres(void *ctx, struct repl *repl)
             call->count++;
         }
         call->centres[at].members++;
+        call->centres[at].down += !repl_is_alive(repl, ring->members[i].host_id);
     }
 }
 

@@ -5,6 +5,10 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
+/* A copy goes on without a departing replica only when it has been down for this long. A node that
+ * has just started considers all its peers down. */
+#define DEPARTING_DOWN_NS UINT64_C(5000000000)
+
 static bool is_local_dc(const struct repl *repl, uint16_t member)
 {
     return base_slice_equal(repl->ring->members[member].dc, repl->config.dc);
@@ -72,4 +76,59 @@ void repli_fetch_keep_dc(struct repli_fetch *f, struct base_uuid host_id)
         if (base_slice_equal(members[f->members[i]].dc, dc))
             f->members[kept++] = f->members[i];
     f->member_count = kept < f->member_count ? kept : f->member_count;
+}
+
+static bool is_long_down(const struct repl *repl, const struct ring_member *member)
+{
+    struct repl_peer_info info = {0};
+    if (repl_is_alive(repl, member->host_id))
+        return false;
+    repli_gossip_get(repl, member->host_id, &info);
+    return repli_now(repl) - info.down_since_ns >= DEPARTING_DOWN_NS;
+}
+
+static bool is_dc_dead(const struct repl *repl, struct base_slice dc)
+{
+    for (size_t i = 0; i < repl->ring->member_count; i++) {
+        const struct ring_member *member = &repl->ring->members[i];
+        if (!member->gone && base_slice_equal(member->dc, dc) && !is_long_down(repl, member))
+            return false;
+    }
+    return true;
+}
+
+static bool has_live_quorum(const struct repl *repl, const struct ring_set *set,
+                            struct base_slice dc)
+{
+    unsigned all = 0, alive = 0;
+    for (uint16_t i = 0; i < set->count; i++) {
+        const struct ring_member *member = &repl->ring->members[set->members[i]];
+        if (!base_slice_equal(member->dc, dc))
+            continue;
+        all++;
+        alive += repl_is_alive(repl, member->host_id);
+    }
+    return alive > all / 2;
+}
+
+int repli_check_departing(const struct repl *repl, const struct ring_placement *placement,
+                          const struct ring_move *move, struct base_err *err)
+{
+    for (uint16_t i = 0; i < move->from.count; i++) {
+        const struct ring_member *member = &repl->ring->members[move->from.members[i]];
+        if (ring_set_has(&move->to, move->from.members[i]) || repl_is_alive(repl, member->host_id))
+            continue;
+        if (!is_long_down(repl, member))
+            return base_err_set(err, BASE_E_UNAVAILABLE,
+                                "the departing replica %.*s has only just been marked down",
+                                BASE_SLICE_ARG(member->address));
+        if (ring_placement_rf(placement, member->dc) == 0 &&
+            !has_live_quorum(repl, &move->from, member->dc) && !is_dc_dead(repl, member->dc))
+            return base_err_set(
+                err, BASE_E_UNAVAILABLE,
+                "the departing data centre %.*s is partly down, and has no quorum to hand over its "
+                "writes: start %.*s, or give up its writes with `ringlet removenode`",
+                BASE_SLICE_ARG(member->dc), BASE_SLICE_ARG(member->address));
+    }
+    return BASE_OK;
 }

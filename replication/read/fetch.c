@@ -501,8 +501,10 @@ static void compare_pages(struct repli_fetch *f)
 
 static void begin_repair(struct repli_fetch *f)
 {
-    bool blocking = f->repair_bytes ||
-                    !base_slice_equal_nocase(f->table->options.read_repair, BASE_SLICE_LIT("NONE"));
+    /* A copy repairs no replica: a departing one with a full disk would block it. */
+    bool blocking =
+        f->repair_bytes || (!f->copies && !base_slice_equal_nocase(f->table->options.read_repair,
+                                                                   BASE_SLICE_LIT("NONE")));
     int rc = repli_repair_merge(f, blocking, &f->err);
     if (rc != BASE_OK) {
         finish(f, rc);

@@ -208,6 +208,13 @@ static int plan(struct slot *slot)
     if ((rc = repli_fetch_candidates(slot->fetch, &need, placement, at)) != BASE_OK)
         return base_err_set(&outcome->err, rc, "a read: out of memory");
     need.required = repli_read_required(repl, &need, placement, at);
+    /* A copy needs every live replica, since any of them may have acknowledged a write alone. */
+    if (range->read->copies && need.consistency == BASE_CL_EACH_QUORUM && at->move) {
+        if ((rc = repli_check_departing(repl, placement, at->move, &outcome->err)) != BASE_OK)
+            return rc;
+        if (need.required < slot->fetch->member_count)
+            need.required = (unsigned)slot->fetch->member_count;
+    }
     keep_source(slot->fetch, range->read, &need);
     keep_dcs(range, slot->fetch, &at->read, &need);
     if (slot->fetch->member_count < need.required)

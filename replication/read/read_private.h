@@ -24,6 +24,7 @@
 
 struct read_state;
 struct repli_fetch;
+struct ring_move;
 struct ring_placement;
 struct ring_range;
 struct ring_state;
@@ -189,6 +190,11 @@ BASE_MUST int repli_fetch_candidates(struct repli_fetch *fetch, const struct rep
                                      const struct ring_range *range);
 /* Removes the members that have not been asked and are not in the data centre of `host_id`. */
 void repli_fetch_keep_dc(struct repli_fetch *fetch, struct base_uuid host_id);
+/* Checks whether a copy of the moving range may go on without the departing replicas that are down.
+ * Returns UNAVAILABLE if one was marked down only moments ago, or if a data centre that loses all
+ * its replicas has no live quorum of them and is not entirely dead. */
+BASE_MUST int repli_check_departing(const struct repl *repl, const struct ring_placement *placement,
+                                    const struct ring_move *move, struct base_err *err);
 /* Makes `members` large enough. Returns false if memory is exhausted. */
 bool repli_fetch_reserve_members(struct repli_fetch *fetch, size_t count);
 /* After how long without an answer one more replica is asked (the table's speculative_retry): 0 at

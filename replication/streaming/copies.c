@@ -5,7 +5,8 @@
  * (blocks_in.c). Else, and when that fails, each is read, table after table, and written here: such
  * a copy is a read at EACH_QUORUM (or of the one member whose place we take) like a client's, whose
  * pages become our mutations: so what comes is merged, and a replica that missed something harms
- * nobody. What is written meanwhile comes to us as to any owner.
+ * nobody. What is written meanwhile comes to us as to any owner. The read at EACH_QUORUM also needs
+ * an answer from every other live replica, including those of a departing data centre.
  *
  * Invariants:
  *  1. A copy is of a range that has lacked our rows in every snapshot since it began: we have got
@@ -15,6 +16,7 @@
  *     not at all.
  *  3. A copy that is closed while something of it is under way is freed when that ends. */
 #include "base/clock.h"
+#include "base/log.h"
 #include "replication/streaming/streaming_private.h"
 
 #include "base/consistency.h"
@@ -43,6 +45,7 @@ struct repli_copy {
     bool by_rows;                    /* blocks could not be had */
     struct repli_delivery *delivery; /* DELIVERED: several copies' */
     bool alone;                      /* what `source` has is all that is read */
+    bool warned;                     /* the log has named the keyspace's dead departing replicas */
     struct base_uuid source;
     struct repli_walk walk;
     struct repl_store_op op;
@@ -200,6 +203,30 @@ static int take_page(struct repli_copy *copy, size_t *count, struct base_err *er
                                    err);
 }
 
+/* Logs, once for the keyspace, that the copy goes on without departing replicas that are down. */
+static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy)
+{
+    const struct repli_walk *walk = &copy->walk;
+    const struct ring_move *move =
+        find_move(repl->ring, walk->keyspace, walk->after, walk->upto, (uint16_t)repli_self(repl));
+    bool warned = false;
+    if (!move || copy->warned || base_keyspace_is_record(walk->keyspace))
+        return;
+    for (uint16_t i = 0; i < move->from.count; i++) {
+        const struct ring_member *member = &repl->ring->members[move->from.members[i]];
+        if (ring_set_has(&move->to, move->from.members[i]) || repl_is_alive(repl, member->host_id))
+            continue;
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "keyspace %.*s: the departing replica %.*s in data centre %.*s is down, and its "
+                  "ranges move without it: writes that no live replica has are lost",
+                  BASE_SLICE_ARG(walk->keyspace), BASE_SLICE_ARG(member->address),
+                  BASE_SLICE_ARG(member->dc));
+        warned = true;
+    }
+    for (struct repli_copy *other = repl->streaming->copies; warned && other; other = other->next)
+        other->warned |= base_slice_equal(other->walk.keyspace, walk->keyspace);
+}
+
 static void take(struct repli_walk *walk)
 {
     struct repli_copy *copy = BASE_CONTAINER(walk, struct repli_copy, walk);
@@ -211,6 +238,7 @@ static void take(struct repli_walk *walk)
         copy_retry(copy, rc, err.text);
         return;
     }
+    warn_of_lost_writes(repl, copy);
     repl->streaming->stats.bytes_received += copy->group.len;
     const struct base_keyspace *keyspace = base_schema_keyspace(walk->schema, walk->keyspace);
     copy->state = WRITES;

@@ -649,3 +649,58 @@ void cl_propose_change(struct cl_client *c)
     cl_request_begins(c, CL_CHANGE, c->load->w->options.config.metadata_timeout_ns);
     repl_change_start(c->node->repl, &c->change);
 }
+
+static void drop_done(struct repl_change *change)
+{
+    *(bool *)change->ctx = true;
+}
+
+static bool is_drop_done(struct cluster_world *w, void *ctx)
+{
+    (void)w;
+    return *(bool *)ctx;
+}
+
+/* Proposes, through the first node, that the keyspace has replicas only in dc2. */
+static void propose_drop(struct cl_load *load, unsigned index)
+{
+    struct cluster_node *node = &load->w->nodes[0];
+    struct base_arena arena;
+    bool done = false;
+    base_arena_init(&arena);
+    struct base_keyspace keyspace = *make_keyspace(&arena, &load->options, index, 2);
+    const struct base_option options[] = {keyspace.replication.items[0],
+                                          keyspace.replication.items[2]};
+    keyspace.replication = (struct base_options){options, BASE_COUNT(options)};
+    struct base_change body = {.kind = BASE_CHANGE_KEYSPACE_ALTER,
+                               .keyspace = keyspace.name,
+                               .keyspace_new = &keyspace,
+                               .expected_epoch = repl_epoch(node->repl)};
+    struct repl_change change = {.change = &body, .done = drop_done, .ctx = &done};
+    cluster_node_sync_clock(node);
+    repl_change_start(node->repl, &change);
+    if (!cluster_run_until(load->w, is_drop_done, &done, 600 * CLUSTER_S))
+        cluster_fail(load->w, "ALTER KEYSPACE does not end");
+    base_arena_fini(&arena);
+}
+
+void cl_drop_first_dc(struct cl_load *load)
+{
+    enum { TRIES = 20 };
+    for (unsigned i = 0; i < load->options.keyspaces; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "ks%u", i);
+        for (unsigned tries = 0;; tries++) {
+            const struct base_keyspace *keyspace =
+                base_schema_keyspace(load->log.schema, base_slice_str(name));
+            if (!keyspace || number_of(&keyspace->replication, "dc1") == 0)
+                break;
+            if (tries == TRIES)
+                cluster_fail(load->w, "dc1 cannot be removed from %s", name);
+            propose_drop(load, i);
+            cluster_run(load->w, CLUSTER_S);
+        }
+    }
+    for (struct cm_table *t = load->model.tables; t; t = t->next)
+        t->replication.handed_over = true;
+}

@@ -236,6 +236,9 @@ unsigned cl_write_timeouts(const struct cl_client *c);
 void cl_start_change(struct cl_client *c);
 /* Proposes c->body, which was made against c->schema. */
 void cl_propose_change(struct cl_client *c);
+/* Removes the first of two data centres from every keyspace. Call it when all nodes are reachable
+ * and the clients have stopped: from then on, the model requires every acknowledged write. */
+void cl_drop_first_dc(struct cl_load *load);
 /* Like cl_read_replication, and also records whether replicas can change in this run. */
 void cl_init_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
                          struct cm_replication *out);

@@ -79,7 +79,7 @@ struct cm_strength cm_strength_of(const struct cm_replication *r, int consistenc
 bool cm_meet(const struct cm_replication *r, const struct cm_strength *a,
              const struct cm_strength *b)
 {
-    if (a->majority && b->majority)
+    if ((a->majority || (r->handed_over && a->total)) && b->majority)
         return true;
     for (unsigned i = 0; r->per_dc && i < CM_DCS_MAX; i++)
         if (a->majority_by_dc[i] && b->majority_by_dc[i])

@@ -47,6 +47,9 @@ struct cm_replication {
     unsigned owners[CM_DCS_MAX];
     unsigned dc_count;
     bool altered; /* it was another one once: only majorities meet */
+    /* Replicas left while all nodes were reachable and no client wrote. A majority of the remaining
+     * replicas then has every write that any replica acknowledged. */
+    bool handed_over;
 };
 struct cm_strength cm_strength_of(const struct cm_replication *r, int consistency,
                                   unsigned local_dc);

@@ -41,10 +41,11 @@ enum scene {
     SCENE_LEFT_OUT,
     SCENE_REGAIN,
     SCENE_OLD_COPY,
+    SCENE_DROP_DC, /* this one and later ones are never drawn */
     SCENES
 };
-static const char *const scene_names[SCENES] = {"drawn",     "none",     "recover", "away",
-                                                "registers", "left_out", "regain",  "old_copy"};
+static const char *const scene_names[SCENES] = {
+    "drawn", "none", "recover", "away", "registers", "left_out", "regain", "old_copy", "drop_dc"};
 
 struct settings {
     uint64_t seed, runs, steps, needle;
@@ -113,6 +114,8 @@ static const struct {
     /* a member that had just started reported its own wrong clock as the cluster's time
      * (replication/gossip/clocks.c) */
     {4839, SCENE_DRAWN},
+    /* The writes of a data centre that was removed from a keyspace were not handed over. */
+    {1, SCENE_DROP_DC},
 };
 
 struct run {
@@ -367,6 +370,13 @@ static void draw_away(struct run *r, struct rng *rng)
     r->away_ns = rng_chance(rng, 50) ? 600 * CLUSTER_S : 6000 * CLUSTER_S;
 }
 
+/* Without repairs, only the range movement can bring the remaining data centre up to date. */
+static void draw_drop_dc(struct run *r, struct rng *rng)
+{
+    draw_away(r, rng);
+    r->world.config.repair_interval_ns = 0;
+}
+
 /* As a data centre is; and what it alone had is lost. */
 static void draw_left_out(struct run *r, struct rng *rng)
 {
@@ -412,7 +422,7 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
     if (r->scene == SCENE_DRAWN)
         r->scene = s->canary || is_regression(seed) || s->nodes || !rng_one_in(&rng, 12)
                        ? SCENE_NONE
-                       : SCENE_RECOVER + rng_below(&rng, SCENES - SCENE_RECOVER);
+                       : SCENE_RECOVER + rng_below(&rng, SCENE_DROP_DC - SCENE_RECOVER);
     if (r->scene == SCENE_NONE)
         return;
     r->world.guests = 0;
@@ -423,6 +433,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_recover(r, &rng);
     else if (r->scene == SCENE_AWAY)
         draw_away(r, &rng);
+    else if (r->scene == SCENE_DROP_DC)
+        draw_drop_dc(r, &rng);
     else if (r->scene == SCENE_LEFT_OUT)
         draw_left_out(r, &rng);
     else if (r->scene == SCENE_REGAIN || r->scene == SCENE_OLD_COPY)
@@ -742,6 +754,22 @@ static void go_away(struct cluster_world *w, const struct run *r, const struct s
     ca_await_repairs(w, load);
 }
 
+/* The second data centre misses writes and returns, and then the first one loses its replicas. */
+static void drop_dc(struct cluster_world *w, const struct run *r, const struct settings *s,
+                    struct cl_load *load, struct cf_faults *faults)
+{
+    safety_phase(w, r, s);
+    ca_leave(w, faults);
+    load->local = true;
+    safety_phase(w, r, s);
+    load->local = false;
+    ca_pass(w, load, r->away_ns);
+    ca_return(w);
+    cf_heal(faults);
+    ce_await_service(w, load);
+    cl_drop_first_dc(load);
+}
+
 /* The factor goes from 3 to 1 and back while a node is away, and tombstones are purged between. */
 static void regain_ranges(struct cluster_world *w, const struct run *r, const struct settings *s,
                           struct cl_load *load, struct cf_faults *faults)
@@ -836,6 +864,8 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         recover(w, &r, s, &load, &faults);
     else if (r.scene == SCENE_AWAY || r.scene == SCENE_LEFT_OUT)
         go_away(w, &r, s, &load, &faults);
+    else if (r.scene == SCENE_DROP_DC)
+        drop_dc(w, &r, s, &load, &faults);
     else if (r.scene == SCENE_REGAIN)
         regain_ranges(w, &r, s, &load, &faults);
     else if (r.scene == SCENE_OLD_COPY)

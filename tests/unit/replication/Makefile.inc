@@ -169,6 +169,13 @@ tests_unit_replication_streaming_joins_test_SOURCES = tests/unit/replication/wri
 tests_unit_replication_streaming_joins_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_streaming_joins_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/replication/streaming/handover_test
+TESTS += tests/unit/replication/streaming/handover_test
+tests_unit_replication_streaming_handover_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \
+	tests/unit/replication/streaming/handover_test.c
+tests_unit_replication_streaming_handover_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_streaming_handover_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/replication/paxos/paxos_test
 TESTS += tests/unit/replication/paxos/paxos_test
 tests_unit_replication_paxos_paxos_test_SOURCES = tests/unit/replication/paxos/paxos_test.c tests/unit/replication/write/write_lib.c \

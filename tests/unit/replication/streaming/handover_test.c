@@ -1,0 +1,153 @@
+/* Replicas that leave a range hand over the writes that they acknowledged. Hinted handoff is off,
+ * so only the range movement can bring a write to a replica that missed it. */
+#include "tests/unit/replication/write/write_lib.h"
+
+#include "base/consistency.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+enum { ROWS = 20 };
+
+static void disable_hints(struct cluster_options *o)
+{
+    o->config.hinted_handoff_enabled = false;
+}
+
+/* Sets NetworkTopologyStrategy with these factors, through node 1. */
+static void set_factors(const char *dc1, const char *dc2)
+{
+    const struct base_option options[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
+        {BASE_SLICE_LIT("dc1"), base_slice_str(dc1)},
+        {BASE_SLICE_LIT("dc2"), base_slice_str(dc2)}};
+    const struct base_keyspace keyspace = {.name = wt_table->keyspace,
+                                           .replication = {options, BASE_COUNT(options)},
+                                           .durable_writes = true};
+    wt_change(1, &(struct base_change){.kind = BASE_CHANGE_KEYSPACE_ALTER,
+                                       .keyspace = keyspace.name,
+                                       .keyspace_new = &keyspace});
+}
+
+static bool is_still(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return repl_ring(world->nodes[1].repl)->moves_count == 0;
+}
+
+static void await_moves(void)
+{
+    ck_assert(cluster_run_until(&w, is_still, NULL, 120 * CLUSTER_S));
+    cluster_run(&w, CLUSTER_S);
+}
+
+/* Starts six nodes. The even ones are in dc1, and the odd ones in dc2. */
+static void start_cluster(const char *dc1, const char *dc2)
+{
+    wt_init(&(struct wt_options){.nodes = 6, .dcs = 2, .rf = 3, .tune = disable_hints});
+    wt_start_all();
+    set_factors(dc1, dc2);
+    await_moves();
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_int_eq(wt_put(0, k, 1, "old", BASE_CL_ALL), BASE_OK);
+}
+
+/* Kills the nodes whose bits are set in `nodes`. */
+static void kill_nodes(unsigned nodes)
+{
+    for (size_t i = 0; i < w.node_count; i++)
+        if (nodes >> i & 1)
+            cluster_node_kill(&w.nodes[i], false);
+    cluster_run(&w, 30 * CLUSTER_S);
+}
+
+static void start_nodes(unsigned nodes)
+{
+    for (size_t i = 0; i < w.node_count; i++)
+        if (nodes >> i & 1)
+            wt_start(i);
+    wt_settle();
+}
+
+/* Overwrites the even rows and deletes the odd ones through node 0, while `absent` are down. */
+static void write_without(unsigned absent, int consistency)
+{
+    kill_nodes(absent);
+    for (int k = 0; k < ROWS; k++)
+        ck_assert_int_eq(wt_put(0, k, 1, k % 2 ? NULL : "new", consistency), BASE_OK);
+    start_nodes(absent);
+}
+
+static void check_every_replica(void)
+{
+    size_t owners[6];
+    for (int k = 0; k < ROWS; k++)
+        for (size_t i = 0, count = wt_owners(1, k, owners); i < count; i++)
+            ck_assert_str_eq(wt_get(owners[i], k, 1), k % 2 ? "" : "new");
+}
+
+enum { DC2 = 0x2a, ALL_BUT_0 = 0x3e };
+
+static const struct {
+    const char *before[2], *after[2];
+    unsigned absent;
+    int consistency;
+} changes[] = {
+    {{"3", "3"}, {"0", "3"}, DC2, BASE_CL_LOCAL_QUORUM},
+    {{"3", "1"}, {"0", "1"}, DC2, BASE_CL_QUORUM},
+    {{"1", "2"}, {"0", "2"}, DC2, BASE_CL_LOCAL_QUORUM}, /* a majority stays as large as it was */
+    {{"1", "2"}, {"0", "3"}, DC2, BASE_CL_LOCAL_QUORUM}, /* the number of replicas stays */
+    {{"3", "0"}, {"0", "3"}, ALL_BUT_0, BASE_CL_ONE},
+    {{"3", "3"}, {"0", "3"}, ALL_BUT_0, BASE_CL_ONE},
+    {{"3", "0"}, {"2", "0"}, ALL_BUT_0, BASE_CL_ONE},
+    {{"3", "0"}, {"1", "0"}, ALL_BUT_0, BASE_CL_ONE},
+};
+
+START_TEST(departing_replicas_hand_over_their_writes)
+{
+    start_cluster(changes[_i].before[0], changes[_i].before[1]);
+    write_without(changes[_i].absent, changes[_i].consistency);
+    set_factors(changes[_i].after[0], changes[_i].after[1]);
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+END_TEST
+
+/* The two nodes that acknowledged the writes are down, and the third node of dc1 is stale. */
+START_TEST(a_partly_down_dc_is_awaited)
+{
+    enum { WRITERS = 0x05, STALE = 0x10 };
+    start_cluster("3", "3");
+    write_without(DC2 | STALE, BASE_CL_LOCAL_QUORUM);
+    kill_nodes(WRITERS);
+    set_factors("0", "3");
+    cluster_run(&w, 120 * CLUSTER_S);
+    start_nodes(WRITERS);
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+END_TEST
+
+START_TEST(a_dead_minority_is_not_awaited)
+{
+    start_cluster("3", "3");
+    write_without(DC2, BASE_CL_LOCAL_QUORUM);
+    kill_nodes(0x01);
+    set_factors("0", "3");
+    await_moves();
+    check_every_replica();
+    wt_end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("handover");
+    TCase *tcase = tcase_create("handover");
+    tcase_add_loop_test(tcase, departing_replicas_hand_over_their_writes, 0, BASE_COUNT(changes));
+    tcase_add_test(tcase, a_partly_down_dc_is_awaited);
+    tcase_add_test(tcase, a_dead_minority_is_not_awaited);
+    suite_add_tcase(suite, tcase);
+    return ck_main(suite);
+}
