@@ -12,6 +12,7 @@ libbase_la_SOURCES = \
 	base/checksum.h \
 	base/clock.h \
 	base/timestamp/timestamp.h \
+	base/timestamp/trusted_time.h \
 	base/compress.c \
 	base/compress.h \
 	base/consistency.c \

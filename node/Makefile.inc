@@ -55,6 +55,7 @@ libnode_la_SOURCES = \
 	node/contacts.c \
 	node/core/cassandra_yaml.c \
 	node/core/core.h \
+	node/core/clock.c \
 	node/core/counting.c \
 	node/core/node.c \
 	node/core/option.h \

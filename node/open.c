@@ -114,7 +114,7 @@ void nodei_remove_directory(struct node *node)
 static void init_parts(struct node *node)
 {
     node->fs = node_posix_fs();
-    node->clock = node_real_clock();
+    nodei_clocks_init(node);
     node->bulletin = &node->own_bulletin;
     node->random = node_real_random();
     node->started = base_clock_mono(node->clock);

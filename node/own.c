@@ -19,6 +19,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
+#include "base/timestamp/trusted_time.h"
 #include "lsm/fence.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -297,6 +298,10 @@ static void build_views(struct node *node)
 static int own(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     int rc = nodei_share_prepare(node, err);
+    /* Compaction starts before gossip has compared the clocks. */
+    nodei_set_time_reference(node, node->settings.listens && node->settings.clock_fail_ns
+                                       ? BASE_REFERENCE_UNCONFIRMED
+                                       : BASE_REFERENCE_NONE);
     if (rc == BASE_OK)
         rc = create_for_directory_owner(node, err);
     if (rc == BASE_OK)

@@ -62,9 +62,11 @@ static struct base_mono_ns turn_mono(struct base_clock *clock)
     return net_loop_now(BASE_CONTAINER(clock, struct nodei_cluster, turn_clock)->loop);
 }
 
+/* Returns the system clock, which gossip compares with those of the peers. */
 static struct base_wall_us turn_wall(struct base_clock *clock)
 {
-    return base_clock_wall(BASE_CONTAINER(clock, struct nodei_cluster, turn_clock)->node->clock);
+    (void)clock;
+    return base_clock_wall(node_real_clock());
 }
 
 static const struct base_clock_ops turn_clock_ops = {turn_mono, turn_wall};
@@ -301,6 +303,16 @@ static void report_degraded(void *ctx, struct base_degraded *report)
 static int64_t take_timestamp(void *ctx)
 {
     return node_timestamp(((struct nodei_cluster *)ctx)->node);
+}
+
+static int64_t take_sequence(void *ctx)
+{
+    return nodei_take_sequence(((struct nodei_cluster *)ctx)->node);
+}
+
+static void set_time_reference(void *ctx, int64_t reference_us)
+{
+    nodei_set_time_reference(((struct nodei_cluster *)ctx)->node, reference_us);
 }
 
 static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
@@ -679,6 +691,8 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
         .store = node->guest ? NULL : &cluster->work.store,
         .meta = node->guest ? NULL : &cluster->work.meta,
         .timestamp = take_timestamp,
+        .take_sequence = take_sequence,
+        .set_time_reference = set_time_reference,
         .list_fences = node->guest ? NULL : list_fences,
         .salvage = salvage_table,
         .changed = on_changed,

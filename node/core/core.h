@@ -146,6 +146,8 @@ struct nodei_bulletin {
     _Atomic int64_t limit_us;      /* recorded: none at or past it was given out */
     _Atomic uint64_t schema_epoch; /* the owner's, or NODEI_EPOCH_UNKNOWN: it gave up */
     _Atomic uint64_t generation;   /* the owner's: which start of the node it was */
+    _Atomic int64_t reference_us;  /* base/timestamp/trusted_time.h */
+    _Atomic uint64_t tolerance_us; /* the owner's clock_offset_fail_threshold */
 };
 #define NODEI_EPOCH_UNKNOWN UINT64_MAX
 /* Another process owns the directory: what it is asked for (node/share/attached.c). */
@@ -172,6 +174,16 @@ BASE_MUST int nodei_timestamps_open(struct node *node, struct base_err *err);
 void nodei_timestamps_close(struct node *node);
 /* Make the limit cover the latest. For who asks from elsewhere. */
 void nodei_timestamps_renew(struct node *node);
+/* Returns a timestamp for local bookkeeping, which needs order but not the time of day. It does not
+ * read a clock that the node's peers have not confirmed. Thread-safe. */
+int64_t nodei_take_sequence(struct node *node);
+
+/* Trusted time (clock.c). */
+
+/* Sets up `clock` and `store_clock`. They can be read once `bulletin` is set. */
+void nodei_clocks_init(struct node *node);
+/* Publishes a reference (base/timestamp/trusted_time.h) to all threads and attached processes. */
+void nodei_set_time_reference(struct node *node, int64_t reference_us);
 
 /* Under which host the node counts (counting.c). */
 
@@ -211,7 +223,8 @@ struct node {
     struct base_log *log;
     void (*report_wait)(const char *reason); /* see struct node_config */
     struct base_fs *fs;
-    struct base_clock *clock;
+    struct base_clock *clock; /* returns trusted time (clock.c) */
+    struct base_clock trusted_clock, store_clock;
     struct base_random *random;
     struct base_executor *executor;
     struct cat_catalog *catalog;
@@ -462,8 +475,7 @@ BASE_MUST int nodei_discard_after_change(const struct nodei_ring_change *change,
 void nodei_schema_close(struct node *node);
 /* Fills the options that every store of the node has, whether it writes or only reads. `dir` is the
  * store's directory and is borrowed. */
-void nodei_store_options_init(const struct node *node, const char *dir,
-                              struct lsm_options *options);
+void nodei_store_options_init(struct node *node, const char *dir, struct lsm_options *options);
 /* What the store needs to know; name_text is caller's storage of 2 * BASE_NAME_LEN_MAX + 2. */
 void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out);
 

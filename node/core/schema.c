@@ -117,12 +117,12 @@ void nodei_schema_close(struct node *node)
 
 /* Tables in the store. */
 
-void nodei_store_options_init(const struct node *node, const char *dir, struct lsm_options *options)
+void nodei_store_options_init(struct node *node, const char *dir, struct lsm_options *options)
 {
     lsm_options_init(options);
     options->dir = dir;
     options->fs = node->fs;
-    options->clock = node->clock;
+    options->clock = &node->store_clock;
     options->random = node->random;
     options->executor = node->executor;
     options->log = node->log;

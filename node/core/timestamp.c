@@ -14,6 +14,7 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/log.h"
+#include "base/timestamp/trusted_time.h"
 #include "cql/exec.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -233,15 +234,27 @@ static void renew_lease(struct node *node)
     atomic_store(&node->timestamps.lease_end_ns, now_ns + LEASE_US * 1000);
 }
 
-int64_t node_timestamp(struct node *node)
+static int64_t take_timestamp(struct node *node, bool reads_clock)
 {
     struct nodei_bulletin *b = node->bulletin;
     if (atomic_load_explicit(&node->elsewhere, memory_order_relaxed))
         renew_lease(node);
-    const int64_t next = base_timestamp_next(&b->last_us, base_clock_wall(node->clock).us);
+    const int64_t next =
+        base_timestamp_next(&b->last_us, reads_clock ? base_clock_wall(node->clock).us : 0);
     if (BASE_UNLIKELY(next >= atomic_load(&b->limit_us)))
         move_limit(node);
     return next;
+}
+
+int64_t node_timestamp(struct node *node)
+{
+    return take_timestamp(node, true);
+}
+
+int64_t nodei_take_sequence(struct node *node)
+{
+    const int64_t reference_us = atomic_load(&node->bulletin->reference_us);
+    return take_timestamp(node, reference_us != BASE_REFERENCE_UNCONFIRMED);
 }
 
 int node_timestamp_check(struct node *node, const struct base_table *table, int64_t ts_us,

@@ -257,8 +257,7 @@ static int64_t session_timestamp(struct cql_ports *ports)
 
 static int64_t session_now_us(struct cql_ports *ports)
 {
-    (void)ports;
-    return node_wall_us();
+    return base_clock_wall(session_of(ports)->node->clock).us;
 }
 
 static void session_random(struct cql_ports *ports, void *out, size_t len)

@@ -92,7 +92,7 @@ static struct node *new_node(const struct node *reader)
     node->cql_limits = reader->cql_limits;
     node->log = reader->log;
     node->fs = nodei_read_only_fs();
-    node->clock = reader->clock;
+    nodei_clocks_init(node);
     node->random = reader->random;
     node->started = reader->started;
     node->bulletin = &node->own_bulletin;

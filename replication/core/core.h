@@ -53,7 +53,13 @@ struct repli_timer {
 };
 /* monotonic, as of this event: one event sees one time */
 uint64_t repli_now(const struct repl *repl);
-int64_t repli_now_s(const struct repl *repl); /* wall clock, seconds */
+/* These return trusted time (base/timestamp/trusted_time.h). Only the comparison of clocks may read
+ * the wall clock of the port directly. */
+int64_t repli_now_us(const struct repl *repl);
+int64_t repli_now_s(const struct repl *repl);
+/* Returns a timestamp for local bookkeeping, which needs order but not the time of day. Work that
+ * runs at startup uses it, because the clock has not been compared with the peers' yet. */
+int64_t repli_take_sequence(struct repl *repl);
 /* or arm anew */
 void repli_timer_arm(struct repl *repl, struct repli_timer *timer, uint64_t due_ns);
 void repli_timer_arm_after(struct repl *repl, struct repli_timer *timer, uint64_t after_ns);
@@ -178,7 +184,8 @@ struct repli_clock {
     int64_t wall_us;  /* less our monotonic clock */
     uint64_t trip_us; /* of the answer that it was taken from, and when that came */
     uint64_t at_ns;
-    uint64_t told_ns; /* when it was last said that it is wrong; 0: it is not */
+    uint64_t checked_ns; /* when the latest request that confirmed it was sent */
+    uint64_t told_ns;    /* when it was last said that it is wrong; 0: it is not */
 };
 
 /* The whole. */
@@ -206,7 +213,9 @@ struct repl {
     /* replication/gossip/clocks.c: the cluster's time less our monotonic clock, and what our wall
      * clock is ahead of it; a guest's contact's, for a member only when it was told of */
     int64_t cluster_wall_us, clock_ahead_us;
-    bool has_all_clocks; /* cluster_wall_us counts every member that is or may be up */
+    bool has_all_clocks;  /* cluster_wall_us counts every member that is or may be up */
+    int64_t reference_us; /* base/timestamp/trusted_time.h */
+    uint64_t disputed_ns; /* since when it is contradicted, or 0; a guest: when it last was */
     struct repli_clock own_clock;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
     size_t placement_count;

@@ -1,5 +1,6 @@
 /* An event's time, and timers (a pairing heap). */
 #include "base/clock.h"
+#include "base/timestamp/trusted_time.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 
@@ -30,9 +31,24 @@ uint64_t repli_now(const struct repl *repl)
     return repl->now_ns;
 }
 
+int64_t repli_now_us(const struct repl *repl)
+{
+    const int64_t wall_us = base_clock_wall(repl->ports.clock).us;
+    if (!base_reference_is_known(repl->reference_us))
+        return wall_us;
+    return base_choose_time(wall_us, repl->now_ns, repl->reference_us,
+                            repl->config.clock_fail_ns / 1000);
+}
+
 int64_t repli_now_s(const struct repl *repl)
 {
-    return base_clock_wall_s(repl->ports.clock);
+    return repli_now_us(repl) / 1000000;
+}
+
+int64_t repli_take_sequence(struct repl *repl)
+{
+    const struct repl_ports *ports = &repl->ports;
+    return ports->take_sequence ? ports->take_sequence(ports->ctx) : ports->timestamp(ports->ctx);
 }
 
 static struct repli_timer *meld(struct repli_timer *a, struct repli_timer *b)

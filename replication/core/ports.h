@@ -341,6 +341,12 @@ struct repl_ports {
     struct repl_meta *meta;   /* NULL: a guest */
     /* Timestamps: microseconds, strictly increasing per node. */
     int64_t (*timestamp)(void *ctx);
+    /* Returns a value from the same sequence, but need not read the clock. If it is NULL,
+     * `timestamp` is used. */
+    int64_t (*take_sequence)(void *ctx);
+    /* Receives the reference of trusted time (base/timestamp/trusted_time.h) when the replication
+     * layer opens and after each measurement. May be NULL. */
+    void (*set_time_reference)(void *ctx, int64_t reference_us);
     /* Returns the store's fences in an array that the caller frees, or NOMEM. Must not block. NULL
      * if the store never has any. */
     int (*list_fences)(void *ctx, struct repl_fence **out, size_t *count);

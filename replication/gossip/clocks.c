@@ -13,9 +13,14 @@
  *     middle the one nearer to our own clock. So one that is wrong stops itself alone; and where
  *     nobody can tell (two members) nobody is stopped.
  *  3. Guests are told the cluster's time, not their contact's. A contact that has not
- *     measured all live members reports no time. */
+ *     measured all live members reports no time.
+ *  4. The median becomes the reference of trusted time once a peer has confirmed it. While our
+ *     clock or the median contradicts the reference, the reference is disputed: every round asks
+ *     all peers, a measurement from before the dispute counts for the reference, and in a cluster
+ *     of more than two the reference breaks a tie (docs/decisions/0053). */
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/timestamp/trusted_time.h"
 #include "replication/gossip/gossip.h"
 #include "replication/gossip/gossip_private.h"
 #include "replication/replication.h"
@@ -27,7 +32,8 @@
 #define TIME_US_MAX (INT64_C(1) << 60)
 #define AGE_PER_TRIP 1000 /* a second makes a trip a millisecond longer */
 #define AGAIN_NS UINT64_C(3600000000000)
-#define OFTEN_MEMBERS 64 /* with more the median is taken in every eighth round */
+#define MOVED_NS UINT64_C(1000000000) /* how long a guest refuses writes after its time jumped */
+#define OFTEN_MEMBERS 64              /* with more the median is taken in every eighth round */
 
 /* Our wall clock less our monotonic one. */
 static int64_t own_us(const struct repl *repl)
@@ -52,13 +58,18 @@ void repli_clock_heard(const struct repl *repl, struct repli_clock *clock, uint6
     if (trip_us < 0) /* its clock was set meanwhile */
         return;
     uint64_t age_us = (now_ns - clock->at_ns) / 1000;
-    if (clock->known && (uint64_t)trip_us > clock->trip_us + age_us / AGE_PER_TRIP)
+    const int64_t wall_us = ((reply->heard_us - asked_us) + (reply->sent_us - now_us)) / 2;
+    clock->checked_ns = asked_ns;
+    /* A slower answer replaces the measurement only if it proves that the clock was set. */
+    if (clock->known && (uint64_t)trip_us > clock->trip_us + age_us / AGE_PER_TRIP &&
+        !base_times_disagree(wall_us, clock->wall_us, (uint64_t)trip_us))
         return;
     *clock = (struct repli_clock){
         .known = true,
         .at_ns = now_ns,
         .trip_us = (uint64_t)trip_us,
-        .wall_us = ((reply->heard_us - asked_us) + (reply->sent_us - now_us)) / 2,
+        .wall_us = wall_us,
+        .checked_ns = asked_ns,
         .told_ns = clock->told_ns,
     };
 }
@@ -93,6 +104,25 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static bool disagree(const struct repl *repl, int64_t a_us, int64_t b_us)
+{
+    const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
+    return fail_us && base_times_disagree(a_us, b_us, fail_us);
+}
+
+static bool contradicts_reference(const struct repl *repl, int64_t offset_us)
+{
+    return base_reference_is_known(repl->reference_us) &&
+           disagree(repl, offset_us, repl->reference_us);
+}
+
+static void set_reference(struct repl *repl, int64_t reference_us)
+{
+    repl->reference_us = repl->config.clock_fail_ns ? reference_us : BASE_REFERENCE_NONE;
+    if (repl->ports.set_time_reference)
+        repl->ports.set_time_reference(repl->ports.ctx, repl->reference_us);
+}
+
 static void judge_self(struct repl *repl, int64_t cluster_us)
 {
     repl->cluster_wall_us = cluster_us;
@@ -100,26 +130,82 @@ static void judge_self(struct repl *repl, int64_t cluster_us)
     tell(repl, &repl->own_clock, BASE_SLICE_LIT("this node"), repl->clock_ahead_us);
 }
 
+struct median {
+    int64_t us;        /* minus our monotonic clock */
+    bool is_confirmed; /* there are three clocks or more, or two that agree */
+};
+
+/* Returns the median of our clock `own` and those of the live peers (invariants 2 and 4). */
+static struct median take_median(const struct repl *repl, int64_t own)
+{
+    const struct repli_gossip *gossip = repl->gossip;
+    int64_t offsets[RING_MEMBERS_MAX + 1];
+    size_t count = 0;
+    offsets[count++] = own;
+    for (size_t i = 0; i < gossip->count; i++) {
+        const struct repli_clock *clock = &gossip->peers[i]->clock;
+        if (gossip->peers[i]->alive && clock->known)
+            offsets[count++] =
+                clock->checked_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
+    }
+    const bool prefers_reference = repl->disputed_ns && gossip->count > 2;
+    if (prefers_reference && count == 1)
+        return (struct median){repl->reference_us, true};
+    qsort(offsets, count, sizeof offsets[0], compare);
+    const int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
+    const int64_t near = prefers_reference ? repl->reference_us : own;
+    return (struct median){absolute(low - near) < absolute(high - near) ? low : high,
+                           prefers_reference || count > 2 ||
+                               (count == 2 && !disagree(repl, low, high))};
+}
+
+static void update_reference(struct repl *repl)
+{
+    const int64_t own = own_us(repl);
+    const uint64_t disputed_ns = repl->disputed_ns ? repl->disputed_ns : repli_now(repl);
+    repl->disputed_ns = 0;
+    struct median median = take_median(repl, own);
+    if (contradicts_reference(repl, own) || contradicts_reference(repl, median.us)) {
+        repl->disputed_ns = disputed_ns;
+        median = take_median(repl, own);
+    }
+    /* A clock that was confirmed earlier and has not stepped needs no new confirmation. */
+    const bool is_trusted =
+        median.is_confirmed || (!repl->disputed_ns && base_reference_is_known(repl->reference_us));
+    set_reference(repl, is_trusted ? median.us : BASE_REFERENCE_UNCONFIRMED);
+    judge_self(repl, median.us);
+}
+
+void repli_clocks_on_members(struct repl *repl)
+{
+    if (repl->gossip->count <= 1) {
+        repl->cluster_wall_us = repl->clock_ahead_us = 0;
+        repl->disputed_ns = 0;
+        set_reference(repl, BASE_REFERENCE_NONE);
+    } else if (repl->reference_us == BASE_REFERENCE_NONE) {
+        set_reference(repl, BASE_REFERENCE_UNCONFIRMED);
+    }
+}
+
+void repli_clocks_on_answer(struct repl *repl)
+{
+    if (repl->disputed_ns || repl->reference_us == BASE_REFERENCE_UNCONFIRMED)
+        update_reference(repl);
+}
+
 void repli_clocks_judge(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
-    int64_t offsets[RING_MEMBERS_MAX + 1], own = own_us(repl);
-    size_t count = 0;
-    if (gossip->count > OFTEN_MEMBERS && gossip->own.version % 8)
+    if (gossip->count <= 1 || (gossip->count > OFTEN_MEMBERS && gossip->own.version % 8))
         return;
-    offsets[count++] = 0;
+    update_reference(repl);
     repl->has_all_clocks = true;
     for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
-        if (peer->alive && peer->clock.known)
-            offsets[count++] = peer->clock.wall_us - own;
-        else if (!peer->self && repl_is_alive(repl, peer->host_id))
+        if (!peer->self && !(peer->alive && peer->clock.known) &&
+            repl_is_alive(repl, peer->host_id))
             repl->has_all_clocks = false;
     }
-    qsort(offsets, count, sizeof offsets[0], compare);
-    int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
-    int64_t median = absolute(low) < absolute(high) ? low : high;
-    judge_self(repl, own + median);
     for (size_t i = 0; i < gossip->count; i++) {
         struct repli_gossip_peer *peer = gossip->peers[i];
         int member =
@@ -133,16 +219,25 @@ void repli_clocks_judge(struct repl *repl)
 void repli_clocks_follow(struct repl *repl, uint64_t asked_ns, const struct base_message *reply)
 {
     repli_clock_heard(repl, &repl->own_clock, asked_ns, reply);
-    if (repl->own_clock.known)
-        judge_self(repl, repl->own_clock.wall_us);
+    if (!repl->own_clock.known)
+        return;
+    if (contradicts_reference(repl, repl->own_clock.wall_us))
+        repl->disputed_ns = repli_now(repl);
+    set_reference(repl, repl->own_clock.wall_us);
+    judge_self(repl, repl->own_clock.wall_us);
 }
 
 int repli_clocks_allow(const struct repl *repl, struct base_err *err)
 {
-    uint64_t fail_us = repl->config.clock_fail_ns / 1000;
-    if (fail_us == 0 || absolute(repl->clock_ahead_us) <= fail_us)
+    if (!base_reference_is_known(repl->reference_us))
         return BASE_OK;
-    int64_t ahead_us = own_us(repl) - repl->cluster_wall_us; /* it may have been set since */
+    /* A guest measures the time when it is used, so this write may have the time from before. */
+    if (repli_is_guest(repl) && repl->disputed_ns && repli_now(repl) - repl->disputed_ns < MOVED_NS)
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "write: the cluster's clocks were just set, or this machine was "
+                            "suspended; nothing was written: try again in a second");
+    const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
+    const int64_t ahead_us = own_us(repl) - repl->reference_us;
     if (absolute(ahead_us) <= fail_us)
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE,

@@ -396,6 +396,8 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         answered(repl, peer, reply->generation);
     else if (rc == BASE_OK)
         on_ack(repl, peer, reply);
+    if (rc == BASE_OK)
+        repli_clocks_on_answer(repl);
     if (peer->tell)
         tell(repl, peer);
     echo_next(repl);
@@ -566,6 +568,18 @@ static bool greet(struct repl *repl)
     return any && gossip->greetings > 0;
 }
 
+/* Asks the live peers for their time. A large cluster is covered in several rounds. */
+static void measure_clocks(struct repl *repl)
+{
+    const struct repli_gossip *gossip = repl->gossip;
+    const size_t first = (size_t)gossip->own.version * ECHOES_MAX;
+    for (size_t i = 0; i < gossip->count && gossip->echo_count < ECHOES_MAX; i++) {
+        struct repli_gossip_peer *peer = gossip->peers[(first + i) % gossip->count];
+        if (peer->alive && !peer->call.pending)
+            echo_start(repl, peer);
+    }
+}
+
 static bool rebuild(struct repl *repl);
 
 static void round_fired(struct repl *repl, struct repli_timer *timer)
@@ -588,6 +602,8 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
         exchange(repl);
         catch_up(repl);
         repli_clocks_judge(repl);
+        if (repl->disputed_ns)
+            measure_clocks(repl);
     }
     gossip->round_ns = now;
     repli_timer_arm_after(repl, timer, quick ? interval / GREETING_PARTS : interval);
@@ -682,6 +698,7 @@ static bool rebuild(struct repl *repl)
         peers[i]->by_id = false;
     }
     gossip->list_hash = hash_of(gossip);
+    repli_clocks_on_members(repl);
     return true;
 }
 

@@ -35,6 +35,10 @@ void repli_clock_heard(const struct repl *repl, struct repli_clock *clock, uint6
                        const struct base_message *reply);
 void repli_clocks_follow(struct repl *repl, uint64_t asked_ns, const struct base_message *reply);
 void repli_clocks_judge(struct repl *repl); /* once in a round */
+/* Updates the reference of trusted time after the list of members has changed. */
+void repli_clocks_on_members(struct repl *repl);
+/* Updates a reference that is unconfirmed or disputed, after a member has answered. */
+void repli_clocks_on_answer(struct repl *repl);
 /* UNAVAILABLE: our clock is too far from the cluster's to coordinate writes. */
 BASE_MUST int repli_clocks_allow(const struct repl *repl, struct base_err *err);
 

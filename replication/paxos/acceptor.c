@@ -399,7 +399,7 @@ static void reserve(struct repl *repl, uint64_t ballot)
     if (!r)
         return; /* they wait for the next one, or for their deadline */
     r->repl = repl;
-    r->upto = (uint64_t)base_clock_wall(repl->ports.clock).us + RESERVE_US;
+    r->upto = (uint64_t)repli_now_us(repl) + RESERVE_US;
     if (r->upto < ballot + RESERVE_STEP_US)
         r->upto = ballot + RESERVE_STEP_US;
     base_buf_init(&r->group, SIZE_MAX);

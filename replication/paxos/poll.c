@@ -121,7 +121,7 @@ void repli_poll_next_ballot(struct repl *repl, struct repli_poll *r)
 {
     struct repli_paxos *part = repl->paxos;
     r->former = r->ballot;
-    r->ballot = (uint64_t)base_clock_wall(repl->ports.clock).us;
+    r->ballot = (uint64_t)repli_now_us(repl);
     if (r->ballot <= r->heard)
         r->ballot = r->heard + 1;
     if (r->ballot <= part->last_ballot)

@@ -145,8 +145,7 @@ static void record_status(struct repl *repl, struct peer *peer, uint64_t asked_n
 
 static void assume_status(struct repl *repl, struct peer *peer, uint64_t asked_ns)
 {
-    record_status(repl, peer, asked_ns, (uint64_t)base_clock_wall(repl->ports.clock).us,
-                  ASSUMED_AGE_NS);
+    record_status(repl, peer, asked_ns, (uint64_t)repli_now_us(repl), ASSUMED_AGE_NS);
 }
 
 static void take_status(struct repl *repl, struct repli_call *call, int rc,

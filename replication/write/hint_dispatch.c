@@ -530,7 +530,7 @@ void repli_hints_on_epoch(struct repl *repl)
     struct repli_hints *hints = repl->hints;
     if (hints && !repli_is_guest(repl) && hints->fence != repl->ring->fence) {
         hints->fence = repl->ring->fence;
-        hints->fence_us = repl->ports.timestamp(repl->ports.ctx);
+        hints->fence_us = repli_take_sequence(repl);
     }
     if (hints && hints->scanned)
         repli_hint_dispatch_all(repl);

@@ -140,7 +140,7 @@ int64_t repli_hint_watermark(struct repl *repl, const struct repli_hint_host *ho
 {
     const struct repli_hint_put *oldest = host->puts;
     *all = !oldest;
-    return oldest ? oldest->created_us : repl->ports.timestamp(repl->ports.ctx);
+    return oldest ? oldest->created_us : repli_take_sequence(repl);
 }
 
 /* Keeping. */
@@ -645,7 +645,7 @@ static void count_start(struct repl *repl, struct repli_hint_host *host)
     }
     c->repl = repl;
     c->host = host;
-    repli_hint_ckey(c->hi, repl->ports.timestamp(repl->ports.ctx), BASE_KEY_BEFORE);
+    repli_hint_ckey(c->hi, repli_take_sequence(repl), BASE_KEY_BEFORE);
     c->range.hi = base_slice(c->hi, sizeof c->hi);
     c->cmd = BASE_READ_INIT;
     c->cmd.table_id = repl_hints_table_id;
@@ -716,7 +716,7 @@ static void hints_start(struct repl *repl)
     if (repli_is_guest(repl))
         return;
     repl->hints->fence = repl->ring->fence;
-    repl->hints->fence_us = repl->ring->fence ? repl->ports.timestamp(repl->ports.ctx) : 0;
+    repl->hints->fence_us = repl->ring->fence ? repli_take_sequence(repl) : 0;
     count_start(repl, NULL);
 }
 

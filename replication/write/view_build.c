@@ -165,7 +165,7 @@ static void save_done(struct repl_store_op *op)
 static void save(struct repl *repl, struct known *k, bool gone)
 {
     struct repli_view_build *b = repl->view_build;
-    int64_t ts_us = repl->ports.timestamp(repl->ports.ctx);
+    int64_t ts_us = repli_take_sequence(repl);
     base_buf_reset(&b->out);
     int rc = gone ? repl_view_progress_delete(&b->out, k->id, ts_us, repli_now_s(repl))
                   : repl_view_progress_put(&b->out, k->id, &k->progress, ts_us);

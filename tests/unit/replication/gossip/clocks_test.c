@@ -1,6 +1,7 @@
 /* Whose clock is right. What breaks without it: a node whose clock is wrong overwrites what others
  * write later, or loses what it writes itself, and nobody hears of it; or one wrong clock stops all
  * the others. */
+#include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/sim_clock.h"
@@ -126,6 +127,61 @@ START_TEST(a_contact_with_a_wrong_clock_restarts)
 }
 END_TEST
 
+/* Returns how many seconds a node's trusted time is ahead of the system clock of `other`. */
+static int64_t get_trusted_offset_s(size_t node, size_t other)
+{
+    (void)may_write(node); /* an event, which reads the monotonic clock */
+    cluster_node_sync_clock(&lw.w.nodes[other]);
+    const int64_t other_us = base_clock_wall(&lw.w.nodes[other].clock.base).us;
+    return (repli_now_us(lw.w.nodes[node].repl) - other_us + SECOND / 2) / SECOND;
+}
+
+static void step_clock(size_t node, int64_t seconds)
+{
+    sim_clock_jump_wall(&lw.w.nodes[node].clock, seconds * SECOND);
+}
+
+/* The nodes step in turn, so the last measurement of the previous one shows the same error. */
+START_TEST(a_step_never_shows_in_trusted_time)
+{
+    begin(3, 0);
+    for (size_t node = 0; node < 3; node++) {
+        step_clock(node, 3600);
+        for (int i = 0; i < 50; i++) {
+            ck_assert(!may_write(node));
+            ck_assert_int_eq(get_trusted_offset_s(node, (node + 1) % 3), 0);
+            cluster_run(&lw.w, CLUSTER_S / 5);
+        }
+        step_clock(node, -3600);
+        ck_assert(may_write(node));
+    }
+    log_world_end();
+}
+END_TEST
+
+START_TEST(clocks_that_step_together_are_trusted)
+{
+    const unsigned count = (unsigned[]){1, 2, 3, 7}[_i];
+    begin(count, 1);
+    for (size_t node = 0; node <= count; node++)
+        step_clock(node, 3600);
+    cluster_run(&lw.w, 3 * CLUSTER_S);
+    for (size_t node = 0; node < count; node++) {
+        ck_assert(may_write(node));
+        ck_assert_int_eq(get_trusted_offset_s(node, 0), 0);
+    }
+    /* The coordinator-only node must not accept a write that has the earlier time. */
+    ck_assert(!may_write(count));
+    uint64_t since_ns = 0; /* a session asks for the liveness after a refusal */
+    ck_assert(repl_await_liveness(lw.w.nodes[count].repl, &since_ns));
+    cluster_run(&lw.w, CLUSTER_S / 2);
+    ck_assert(!may_write(count));
+    cluster_run(&lw.w, CLUSTER_S);
+    ck_assert(may_write(count));
+    log_world_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("clocks");
@@ -135,6 +191,8 @@ int main(void)
     tcase_add_test(tc, of_two);
     tcase_add_test(tc, a_guest);
     tcase_add_test(tc, a_contact_with_a_wrong_clock_restarts);
+    tcase_add_test(tc, a_step_never_shows_in_trusted_time);
+    tcase_add_loop_test(tc, clocks_that_step_together_are_trusted, 0, 4);
     suite_add_tcase(s, tc);
     return ck_main(s);
 }

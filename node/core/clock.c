@@ -1,0 +1,46 @@
+/* The node's clocks, which return trusted time (base/timestamp/trusted_time.h). The reference is in
+ * shared memory, so processes that are attached to the directory's owner use it too. */
+#include "base/timestamp/trusted_time.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+
+static struct base_mono_ns read_mono(struct base_clock *clock)
+{
+    (void)clock;
+    return base_clock_mono(node_real_clock());
+}
+
+static struct base_wall_us read_trusted_time(struct base_clock *clock)
+{
+    const struct nodei_bulletin *b = BASE_CONTAINER(clock, struct node, trusted_clock)->bulletin;
+    const int64_t reference_us = atomic_load(&b->reference_us);
+    struct base_wall_us now = base_clock_wall(node_real_clock());
+    if (base_reference_is_known(reference_us))
+        now.us = base_choose_time(now.us, read_mono(clock).ns, reference_us,
+                                  atomic_load(&b->tolerance_us));
+    return now;
+}
+
+/* The store uses the time only to expire cells and purge tombstones. At time 0 it does neither. */
+static struct base_wall_us read_store_time(struct base_clock *clock)
+{
+    struct node *node = BASE_CONTAINER(clock, struct node, store_clock);
+    if (atomic_load(&node->bulletin->reference_us) == BASE_REFERENCE_UNCONFIRMED)
+        return (struct base_wall_us){0};
+    return base_clock_wall(node->clock);
+}
+
+void nodei_clocks_init(struct node *node)
+{
+    static const struct base_clock_ops trusted_ops = {read_mono, read_trusted_time};
+    static const struct base_clock_ops store_ops = {read_mono, read_store_time};
+    node->trusted_clock.ops = &trusted_ops;
+    node->store_clock.ops = &store_ops;
+    node->clock = &node->trusted_clock;
+}
+
+void nodei_set_time_reference(struct node *node, int64_t reference_us)
+{
+    atomic_store(&node->bulletin->tolerance_us, node->settings.clock_fail_ns / 1000);
+    atomic_store(&node->bulletin->reference_us, reference_us);
+}
