@@ -100,12 +100,17 @@ BASE_MUST int lsm_table_truncate(struct lsm_table *table, struct base_err *err);
  * Writes, imports, exports and reads with extra sources fail with NOSPACE. The state is not
  * durable, and lsm_table_truncate does not change it. Any thread may call this. */
 void lsm_table_set_suspended(struct lsm_table *table, bool is_suspended);
+/* Makes every write to the table fail with the error code `rc`, because a schema change that would
+ * remove it is waiting to be recorded; OK accepts writes again. On return no earlier write is in
+ * progress. Reads are not affected, and the state is not durable. Any thread may call this. */
+void lsm_table_set_write_error(struct lsm_table *table, int rc);
 /* Records that the table is truncated at the metadata epoch `epoch`; a smaller value than before
  * has no effect. On return, no write accepted under an earlier epoch enters the table any more (see
  * lsm_write_at). Call it before lsm_table_truncate and again after each lsm_table_open, because the
  * value is not durable. */
 void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch);
-/* Returns STALE if the table was truncated after `epoch`, otherwise OK. [loop] */
+/* Returns STALE if the table was truncated after `epoch`, otherwise the code that was set with
+ * lsm_table_set_write_error. A Paxos round calls it before it accepts a write. [loop] */
 BASE_MUST int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_err *err);
 /* NULL: none [loop] */
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id);

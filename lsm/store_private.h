@@ -177,7 +177,8 @@ struct lsm_table {
     bool is_fenced;      /* one of them is not empty */
     bool dropped;
     bool truncating;
-    atomic_bool is_suspended;         /* lsm_table_set_suspended */
+    atomic_bool is_suspended; /* lsm_table_set_suspended */
+    atomic_int write_error;   /* lsm_table_set_write_error; changes under switch_lock exclusive */
     _Atomic uint64_t truncated_epoch; /* changes under switch_lock exclusive */
     struct lsmi_flush flush;
     struct lsmi_compact compact;

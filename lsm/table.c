@@ -555,6 +555,15 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     return BASE_OK;
 }
 
+void lsm_table_set_write_error(struct lsm_table *table, int rc)
+{
+    if (atomic_load(&table->write_error) == rc)
+        return;
+    pthread_rwlock_wrlock(&table->store->switch_lock);
+    atomic_store(&table->write_error, rc);
+    pthread_rwlock_unlock(&table->store->switch_lock);
+}
+
 void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)
 {
     lsmi_lock_exclusive(table->store); /* waits for the writes in progress */
@@ -563,11 +572,23 @@ void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)
     lsmi_unlock_exclusive(table->store);
 }
 
+static int check_write_error(struct lsm_table *table, struct base_err *err)
+{
+    const int rc = atomic_load(&table->write_error);
+    if (BASE_LIKELY(rc == BASE_OK))
+        return rc;
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    base_err_set(err, rc, "%s accepts no writes until a pending schema change is recorded on disk",
+                 desc->desc.name);
+    lsmi_desc_release(desc);
+    return rc;
+}
+
 int lsm_table_check_epoch(struct lsm_table *table, uint64_t epoch, struct base_err *err)
 {
     const uint64_t truncated = atomic_load(&table->truncated_epoch);
     if (BASE_LIKELY(epoch >= truncated))
-        return BASE_OK;
+        return check_write_error(table, err);
     return base_err_set(
         err, BASE_E_STALE,
         "the request is from epoch %llu, but its table was truncated at epoch %llu; "

@@ -245,7 +245,8 @@ static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slic
         }
         const uint64_t truncated =
             atomic_load_explicit(&table->truncated_epoch, memory_order_relaxed);
-        if (BASE_UNLIKELY(epoch < truncated))
+        if (BASE_UNLIKELY(epoch < truncated ||
+                          atomic_load_explicit(&table->write_error, memory_order_relaxed)))
             return lsm_table_check_epoch(table, epoch, err);
         int rc = lsmi_table_check_suspended(table, err);
         if (BASE_UNLIKELY(rc != BASE_OK))

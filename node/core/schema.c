@@ -25,6 +25,10 @@
  * and a job retries every second. No further change is recorded until then, because a start looks
  * only at the last one. Void rows, which nothing reads, are removed before the next change.
  *
+ * A member retries a change that it cannot record. Its client has had an error by then, so tables
+ * that the change removes data from accept no writes meanwhile (lsm_table_set_write_error). They
+ * stay readable: a node that is the only voter forgets an unrecorded change when it restarts.
+ *
  * Before a change is published, its epoch is recorded in the store (node/core/progress.h). A start
  * therefore never removes tables or repeats a truncation because the catalog has gone back. */
 #include <stdio.h>
@@ -562,12 +566,16 @@ int nodei_schema_carry_out(struct node *node, const struct base_change *change,
         base_schema_release(before);
         return rc;
     }
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
-    else
-        base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
-    if (rc != BASE_OK && change->kind == BASE_CHANGE_TABLE_TRUNCATE)
+    } else if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
         defer_truncation(node, err);
+        base_err_wrap(err, rc,
+                      "the TRUNCATE has taken effect, but the table refuses writes until the store "
+                      "can record it, which is retried every second");
+    } else {
+        base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
+    }
     nodei_schema_publish(node, base_schema_acquire(after));
     if (drops || new_view) /* who writes without the view is through before it is built */
         nodei_wait_for_sessions(node, after->epoch);
@@ -652,6 +660,33 @@ static int install(struct node *node, struct base_schema *after, struct base_sli
     return rc;
 }
 
+/* Returns the error for writes to `table` while the change that leads to `after` is being retried,
+ * or OK if the change keeps them. After STALE the coordinator waits for the change and repeats the
+ * write. A write that may name a dropped column must not be repeated. */
+static int choose_write_error(const struct base_table *table, const struct base_schema *after)
+{
+    const struct base_table *next = base_schema_table_by_id(after, table->id);
+    if (table->view) /* clients write only to its base table */
+        return BASE_OK;
+    if (next && next->dropped_count > table->dropped_count)
+        return BASE_E_UNAVAILABLE;
+    return !next || nodei_was_truncated(table, next) ? BASE_E_STALE : BASE_OK;
+}
+
+/* Refuses the writes that a failed change would remove when it is retried, and accepts them again
+ * once it has succeeded. */
+static void update_write_errors(struct node *node, const struct base_schema *before,
+                                const struct base_schema *after, bool has_succeeded)
+{
+    for (size_t i = 0; i < before->table_count; i++) {
+        const struct base_table *table = before->tables_by_id[i];
+        struct lsm_table *stored = lsm_table_find(node->store, table->id);
+        const int rc = has_succeeded ? BASE_OK : choose_write_error(table, after);
+        if (stored && (has_succeeded || rc != BASE_OK))
+            lsm_table_set_write_error(stored, rc);
+    }
+}
+
 int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct base_err *err)
 {
     struct base_buf ring;
@@ -680,6 +715,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
                                     op->schema_after, err);
     if (rc == BASE_OK)
         rc = nodei_discard_after_change(&change, err);
+    update_write_errors(node, before, op->schema_after, rc == BASE_OK);
     base_schema_release(before);
     pthread_mutex_unlock(&node->ddl_mutex);
     base_buf_fini(&ring);

@@ -147,6 +147,9 @@ void repli_metadata_fail_proposals(struct repl *repl, int rc, const char *text)
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
         outcome_set(list->change, list->accept_sent ? BASE_E_UNKNOWN : rc, text);
+        if (list->accept_sent)
+            base_err_wrap(&list->change->outcome.err, BASE_E_UNKNOWN,
+                          "the change is not confirmed and may still take effect");
         proposal_finish(repl, list);
     }
     repli_acceptor_go_on(repl);

@@ -28,6 +28,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+/* How often a coordinator-only node asks for the epoch that a refused write is waiting for. */
+#define EPOCH_POLL_NS UINT64_C(100000000)
+
 #define FREE_OPS_MAX 256u
 #define DRAIN_LOOK_NS (UINT64_C(300) * 1000000u)
 
@@ -309,6 +312,8 @@ static void op_outdated(struct repl *repl, struct repli_write_op *op)
     repli_timer_arm(repl, &op->timer, op->deadline_ns);
     if (repl_epoch(repl) > op->epoch)
         repli_timer_arm_after(repl, &repl->writes->replan, 0);
+    else if (repli_is_guest(repl) && !repli_timer_is_armed(&repl->writes->replan))
+        repli_timer_arm_after(repl, &repl->writes->replan, EPOCH_POLL_NS);
 }
 
 /* Makes the op wait, as an outdated one does, until this node has caught up after its start. */
@@ -702,6 +707,11 @@ static void replan_fired(struct repl *repl, struct repli_timer *timer)
         if (op->is_delayed && !allows_writes)
             repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
         const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
+        if (op->write && op->outdated && !is_due && repli_is_guest(repl)) {
+            REPLI_EACH_PART(repl, part, await_liveness)
+            (void)part->await_liveness(repl, repli_now(repl)); /* the reply has the epoch */
+            repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
+        }
         if (!op->write || !op->outdated || !is_due) {
             op = op->next;
             continue;
