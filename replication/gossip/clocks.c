@@ -16,8 +16,8 @@
  *     measured all live members reports no time.
  *  4. The median becomes the reference of trusted time once a peer has confirmed it. While our
  *     clock or the median contradicts the reference, the reference is disputed: every round asks
- *     all peers, a measurement from before the dispute counts for the reference, and in a cluster
- *     of more than two the reference breaks a tie (docs/decisions/0053). */
+ *     all peers, a measurement from before the dispute counts for the reference, and the reference
+ *     breaks a tie with the only live peer of a larger cluster (docs/decisions/0053). */
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/timestamp/trusted_time.h"
@@ -132,7 +132,7 @@ static void judge_self(struct repl *repl, int64_t cluster_us)
 
 struct median {
     int64_t us;        /* minus our monotonic clock */
-    bool is_confirmed; /* there are three clocks or more, or two that agree */
+    bool is_confirmed; /* it rests on more than our own clock winning a tie */
 };
 
 /* Returns the median of our clock `own` and those of the live peers (invariants 2 and 4). */
@@ -148,15 +148,16 @@ static struct median take_median(const struct repl *repl, int64_t own)
             offsets[count++] =
                 clock->checked_ns < repl->disputed_ns ? repl->reference_us : clock->wall_us;
     }
-    const bool prefers_reference = repl->disputed_ns && gossip->count > 2;
+    /* With more clocks, the two in the middle could each prefer the other, and none would write. */
+    const bool prefers_reference = repl->disputed_ns && gossip->count > 2 && count <= 2;
     if (prefers_reference && count == 1)
         return (struct median){repl->reference_us, true};
     qsort(offsets, count, sizeof offsets[0], compare);
     const int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
     const int64_t near = prefers_reference ? repl->reference_us : own;
-    return (struct median){absolute(low - near) < absolute(high - near) ? low : high,
-                           prefers_reference || count > 2 ||
-                               (count == 2 && !disagree(repl, low, high))};
+    const int64_t median = absolute(low - near) < absolute(high - near) ? low : high;
+    const bool is_split = disagree(repl, low, high) && !disagree(repl, own, median);
+    return (struct median){median, prefers_reference || (count > 1 && !is_split)};
 }
 
 static void update_reference(struct repl *repl)

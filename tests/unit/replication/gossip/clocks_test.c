@@ -182,6 +182,23 @@ START_TEST(clocks_that_step_together_are_trusted)
 }
 END_TEST
 
+/* All four clocks differ, and the two in the middle change places. */
+START_TEST(some_node_always_writes)
+{
+    begin(4, 0);
+    step_clock(0, -100);
+    step_clock(3, 100);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    step_clock(2, 30);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    step_clock(1, 30);
+    step_clock(2, -30);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    ck_assert(may_write(1) && may_write(2));
+    log_world_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("clocks");
@@ -192,6 +209,7 @@ int main(void)
     tcase_add_test(tc, a_guest);
     tcase_add_test(tc, a_contact_with_a_wrong_clock_restarts);
     tcase_add_test(tc, a_step_never_shows_in_trusted_time);
+    tcase_add_test(tc, some_node_always_writes);
     tcase_add_loop_test(tc, clocks_that_step_together_are_trusted, 0, 4);
     suite_add_tcase(s, tc);
     return ck_main(s);
