@@ -24,18 +24,26 @@ int64_t nodei_take_commit_time(struct node *node)
     return node_timestamp(node);
 }
 
+/* Sets *cmd to a read of the rows that `m` writes or deletes. */
+static int make_read(struct node_session *session, const struct base_mutation *m,
+                     struct base_arena *arena, struct base_read *cmd, struct base_err *err)
+{
+    *cmd = (struct base_read)BASE_READ_INIT;
+    cmd->table_id = m->table_id;
+    cmd->epoch = node_schema_epoch(session->node);
+    cmd->pkey = m->pkey;
+    cmd->now_s = node_now_s(session->node);
+    return describe_failure(base_overwrite_find_slices(m, 1, arena, &cmd->slices), err);
+}
+
 /* Summarizes what the session sees of the data that `m` overwrites. */
 static int read_summary(struct node_session *session, const struct base_table *table,
                         const struct base_mutation *m, int64_t since_us, int consistency,
                         struct base_arena *arena, struct base_slice *out, struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct base_read cmd;
     const struct nodei_backend *backend;
-    cmd.table_id = m->table_id;
-    cmd.epoch = node_schema_epoch(session->node);
-    cmd.pkey = m->pkey;
-    cmd.now_s = node_now_s(session->node);
-    int rc = describe_failure(base_overwrite_find_slices(m, 1, arena, &cmd.slices), err);
+    int rc = make_read(session, m, arena, &cmd, err);
     if (rc != BASE_OK)
         return rc;
     do {
@@ -180,6 +188,46 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
 
 /* Buffered writes. */
 
+/* A later statement of the transaction may address list elements by index, so they get their final
+ * positions now. That reads the list, and the commit fails if another write changes it. */
+static int read_list_positions(struct node_session *session, const struct base_table *table,
+                               const struct base_mutation *m, struct base_arena *arena,
+                               struct base_slice *out, struct base_err *err)
+{
+    struct base_read cmd;
+    struct base_source *rows;
+    struct base_buf page;
+    bool is_checked = false;
+    int rc = nodei_prepare_access(session, table, false, &is_checked, err);
+    if (rc != BASE_OK || !is_checked)
+        return rc;
+    rc = make_read(session, m, arena, &cmd, err);
+    if (rc == BASE_OK)
+        rc = nodei_checked_read(session, table, &cmd, &page, &rows, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = base_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
+    rows->ops->close(rows);
+    base_buf_fini(&page);
+    return rc;
+}
+
+static int stamp_buffered_mutation(struct node_session *session, const struct base_table *table,
+                                   const struct base_mutation *m, struct base_arena *arena,
+                                   struct base_slice *mutation, struct base_err *err)
+{
+    struct base_slice positions = {0};
+    const int rc = base_overwrite_extends_list(table, m)
+                       ? read_list_positions(session, table, m, arena, &positions, err)
+                       : BASE_OK;
+    const struct base_overwrite rule = {.table = table,
+                                        .time = BASE_OVERWRITE_COMMIT_TIME,
+                                        .commit_us = nodei_take_commit_time(session->node),
+                                        .summaries = &positions,
+                                        .summary_count = 1};
+    return rc == BASE_OK ? base_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
+}
+
 int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
                          struct base_write *what, struct base_err *err)
 {
@@ -193,11 +241,9 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
         struct base_mutation m;
         rc = describe_failure(base_mutation_decode(&in, &m) ? BASE_OK : BASE_E_CORRUPT, err);
         struct base_slice mutation = base_slice(start, (size_t)(in.p - start));
-        if (rc == BASE_OK && is_transactional(schema, m.table_id)) {
-            const struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
-                                                .commit_us = nodei_take_commit_time(session->node)};
-            rc = base_overwrite_apply(mutation, &rule, arena, &mutation, err);
-        }
+        if (rc == BASE_OK && is_transactional(schema, m.table_id))
+            rc = stamp_buffered_mutation(session, base_schema_table_by_id(schema, m.table_id), &m,
+                                         arena, &mutation, err);
         if (rc == BASE_OK)
             rc = describe_failure(base_buf_put_slice(&stamped, mutation), err);
     }

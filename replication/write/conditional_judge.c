@@ -84,7 +84,8 @@ bool repli_conditional_may_conflict(const struct base_table *table, const struct
     int64_t own_newest_us;
     (void)base_mutation_times(m, since_us, &own_newest_us); /* the mutation has been checked */
     return newest_us >= *since_us || m->range_count || !base_deletion_is_none(m->deletion) ||
-           base_overwrite_extends_list(table, m);
+           base_overwrite_extends_list(table, m) ||
+           base_overwrite_find_drop_time(table, 0) >= *since_us;
 }
 
 /* The rows. */

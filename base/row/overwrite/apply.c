@@ -6,6 +6,7 @@
 #include "base/arena.h"
 #include "base/row/overwrite/lists.h"
 #include "base/row/overwrite/overwrite.h"
+#include "base/schema/schema.h"
 
 struct raise {
     const struct base_overwrite *rule;
@@ -97,6 +98,17 @@ static int64_t find_replaced(struct cursor *c, const struct base_cell *cell)
     return BASE_TS_NONE;
 }
 
+int64_t base_overwrite_find_drop_time(const struct base_table *table, uint32_t column)
+{
+    int64_t newest = BASE_TS_NONE;
+    for (size_t i = 0; table && i < table->dropped_count; i++) {
+        const struct base_dropped_column *dropped = &table->dropped[i];
+        if ((column == 0 || dropped->id == column) && base_table_column_by_id(table, dropped->id))
+            newest = max_time(newest, dropped->dropped_us);
+    }
+    return newest;
+}
+
 static int raise_cells(struct raise *r, const struct base_row *row, const struct base_row *stored,
                        int64_t row_floor_us, struct base_row_builder *out)
 {
@@ -113,8 +125,11 @@ static int raise_cells(struct raise *r, const struct base_row *row, const struct
         const enum kind kind = cell.flags & BASE_CELL_COMPLEX_DELETION ? KIND_DELETION
                                : cell.flags & BASE_CELL_DEAD           ? KIND_DEAD_CELL
                                                                        : KIND_VALUE;
-        if (cell.column != column)
+        if (cell.column != column) {
             floor_us = max_time(row_floor_us, seek_column(&cursor, cell.column));
+            floor_us =
+                max_time(floor_us, base_overwrite_find_drop_time(r->rule->table, cell.column));
+        }
         column = cell.column;
         cell.ts = raise_time(r, kind, cell.ts, max_time(floor_us, find_replaced(&cursor, &cell)));
         if (kind == KIND_DELETION)
@@ -134,7 +149,9 @@ static int raise_row(struct raise *r, struct base_slice *encoded, struct base_sl
     struct base_row_builder builder;
     struct base_buf visible, raised;
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
-    int rc = basei_place_list_elements(r->rule->table, encoded, stored_row, r->arena);
+    int rc = r->rule->time == BASE_OVERWRITE_LATER_OF_BOTH
+                 ? BASE_OK
+                 : basei_place_list_elements(r->rule->table, encoded, stored_row, r->arena);
     if (rc == BASE_OK)
         rc = base_row_merge(encoded, 1, own, &visible);
     *encoded = (struct base_slice){0};
@@ -252,7 +269,9 @@ int base_overwrite_apply(struct base_slice mutation, const struct base_overwrite
     int rc = decode_mutation(mutation, &m) ? merge_summaries(&r) : BASE_E_CORRUPT;
     if (rule->has_floor && rule->floor_us < INT64_MAX)
         r.stored.deletion.ts = max_time(r.stored.deletion.ts, rule->floor_us);
-    if (rc == BASE_OK && rule->time == BASE_OVERWRITE_OWN_TIME && base_mutation_is_empty(&r.stored))
+    if (rc == BASE_OK && rule->time == BASE_OVERWRITE_OWN_TIME &&
+        base_mutation_is_empty(&r.stored) &&
+        base_overwrite_find_drop_time(rule->table, 0) == BASE_TS_NONE)
         return BASE_OK;
     base_buf_init_in_arena(&raised, arena, SIZE_MAX / 2);
     if (rc == BASE_OK)

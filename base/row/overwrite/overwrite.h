@@ -31,6 +31,10 @@ BASE_MUST int base_overwrite_find_slices(const struct base_mutation *all, size_t
  * a summary. */
 bool base_overwrite_extends_list(const struct base_table *table, const struct base_mutation *m);
 
+/* Returns the time up to which a DROP hides the cells of a column that was added again, or
+ * BASE_TS_NONE. With `column` 0 it returns the latest such time of the table, which may be NULL. */
+int64_t base_overwrite_find_drop_time(const struct base_table *table, uint32_t column);
+
 /* Sets *out to a small mutation that names the same rows and ranges as `m`, and can stand in for it
  * in base_overwrite_summarize. If `m` lacks the cells of the write, the result allows for any.
  * Returns CORRUPT or NOMEM. */
@@ -55,7 +59,7 @@ enum base_overwrite_time {
     BASE_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
 };
 struct base_overwrite {
-    const struct base_table *table; /* may be NULL if there are no summaries */
+    const struct base_table *table; /* NULL: lists and dropped columns are not considered */
     enum base_overwrite_time time;
     int64_t commit_us;                  /* ignored for BASE_OVERWRITE_OWN_TIME */
     const struct base_slice *summaries; /* one for each replica; each may be empty */

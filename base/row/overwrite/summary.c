@@ -179,14 +179,15 @@ static int strip_row(struct summary *s, struct base_slice encoded, struct base_s
         rc = base_row_put_deletion(&builder, row.deletion);
     struct base_cells it = base_cells_begin(&row);
     while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
+        const bool is_recent = cell.ts >= s->since_us;
         const struct base_cell stripped = {.column = cell.column,
                                            .flags = cell.flags & BASE_CELL_COMPLEX_DELETION,
-                                           .ts = cell.ts,
+                                           .ts = is_recent ? cell.ts : BASE_TS_UNKNOWN,
                                            .path = cell.path};
         if (cell.column != column)
             is_extended = s->extends_list && basei_extends_list(s->table, written, cell.column);
         column = cell.column;
-        if (cell.ts >= s->since_us || is_extended)
+        if (is_recent || (is_extended && cell.path.len))
             rc = base_row_put_cell(&builder, &stripped);
     }
     if (rc == BASE_OK)
