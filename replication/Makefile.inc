@@ -14,6 +14,7 @@ libreplication_la_SOURCES = \
 	replication/core/fences.h \
 	replication/core/internal_tables.c \
 	replication/core/latencies.c \
+	replication/core/leases.c \
 	replication/core/part.h \
 	replication/core/ports.h \
 	replication/core/topology.c \

@@ -60,6 +60,14 @@ bool repl_await_liveness(struct repl *repl, uint64_t *since_ns)
     return pending;
 }
 
+void repl_check_schema(struct repl *repl, struct repl_schema_check *check)
+{
+    repli_event_begin(repl);
+    check->pending =
+        repli_guest_await_schema(repl, check->since_ns, check->force, &check->recheck_ns);
+    repli_event_end(repl);
+}
+
 void repl_check_available(struct repl *repl, struct repl_availability *check)
 {
     bool is_outdated = false;

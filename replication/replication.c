@@ -152,12 +152,15 @@ static bool waits_for_epoch(uint8_t verb)
 }
 
 /* Returns whether the request must wait in `behind` until this node has caught up: with the
- * sender, or with the cluster if it is a client's write that could be acknowledged and lost. */
+ * sender, or with the cluster if it is a client's write that could be acknowledged and lost. An
+ * ECHO confirms a schema change, so it also waits until the leases for earlier epochs expire. */
 static bool must_wait(struct repl *repl, const struct repl_inbound *in)
 {
     const uint8_t verb = in->message.verb;
     if (in->message.epoch > repl_epoch(repl))
         return waits_for_epoch(verb);
+    if (verb == REPL_VERB_ECHO)
+        return repli_now(repl) < repli_lease_get_outdated_end(repl);
     return (verb == REPL_VERB_WRITE || verb == REPL_VERB_WRITE_BATCH) &&
            !repli_gossip_allows_writes(repl);
 }
@@ -166,7 +169,7 @@ static void arm_behind(struct repl *repl)
 {
     uint64_t first = UINT64_MAX;
     for (const struct repl_inbound *in = repl->behind; in; in = in->next) {
-        /* A request that is not ahead of this node waits for repli_gossip_allows_writes. */
+        /* A request that is not ahead of this node polls the other conditions of must_wait. */
         const uint64_t due_ns = in->message.epoch > repl_epoch(repl)
                                     ? in->deadline_ns
                                     : repli_now(repl) + REPLI_CATCH_UP_POLL_NS;

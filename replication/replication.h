@@ -186,6 +186,17 @@ void repl_check_available(struct repl *repl, struct repl_availability *check);
  * member returns false at once. *since_ns is 0 in the first call and is kept between calls. */
 bool repl_await_liveness(struct repl *repl, uint64_t *since_ns);
 
+struct repl_schema_check {
+    uint64_t since_ns; /* when the statement began, on the monotonic clock */
+    bool force;        /* ask a contact even if the lease is valid */
+    /* Results: */
+    bool pending;        /* a contact is being asked, or the schema is being fetched: call again */
+    uint64_t recheck_ns; /* if not pending: statements that begin before this need no check */
+};
+/* Checks that this coordinator-only node has every schema change that returned before since_ns, and
+ * renews its lease as needed. Does not block. The check also ends if no contact responds. */
+void repl_check_schema(struct repl *repl, struct repl_schema_check *check);
+
 void repl_read_start(struct repl *repl, struct repl_read *read);
 void repl_transaction_start(struct repl *repl, struct repl_transaction *transaction);
 /* the next page; only after done with `more` */

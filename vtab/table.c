@@ -129,6 +129,24 @@ static int not_found(const struct vtabi_table *table, struct base_err *err)
                         table->link->dir);
 }
 
+/* Looks the table up in the node's current schema, and asks the cluster before it returns NOTFOUND.
+ * The caller releases *schema in any case. */
+static int look_up_table(const struct vtabi_table *table, struct base_schema **schema,
+                         const struct base_table **found, struct base_err *err)
+{
+    *schema = node_schema(table->link->node);
+    *found = base_schema_table(*schema, table->keyspace, table->cql_name);
+    if (*found)
+        return BASE_OK;
+    int rc = node_refresh_schema(table->link->session, true, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_schema_release(*schema);
+    *schema = node_schema(table->link->node);
+    *found = base_schema_table(*schema, table->keyspace, table->cql_name);
+    return *found ? BASE_OK : not_found(table, err);
+}
+
 /* Finds the table's link again: ringlet_open or ringlet_connect may have changed the default. An
  * innocuous table must not follow it while the schema is untrusted, because the views and triggers
  * of the database file would then reach data that do not belong to that file. */
@@ -170,12 +188,13 @@ int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
     struct vtabi_binding *old = table->binding;
     if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->link->node)))
         return BASE_OK;
-    struct base_schema *schema = node_schema(table->link->node);
-    const struct base_table *found = base_schema_table(schema, table->keyspace, table->cql_name);
+    struct base_schema *schema;
+    const struct base_table *found;
+    rc = look_up_table(table, &schema, &found, err);
     struct vtabi_binding *binding = found ? binding_alloc(table->column_count, found) : NULL;
     if (!binding) {
         base_schema_release(schema);
-        return found ? base_err_no_memory(err, NULL) : not_found(table, err);
+        return found ? base_err_no_memory(err, NULL) : rc;
     }
     binding->schema = schema;
     rc = binding_fill(binding, table, err);
@@ -283,9 +302,9 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_shadow 
 static int columns_of_node(struct vtabi_table *table, struct vtabi_declared **out, int *count,
                            struct base_err *err)
 {
-    struct base_schema *schema = node_schema(table->link->node);
-    const struct base_table *found = base_schema_table(schema, table->keyspace, table->cql_name);
-    int rc = found ? BASE_OK : not_found(table, err);
+    struct base_schema *schema;
+    const struct base_table *found;
+    int rc = look_up_table(table, &schema, &found, err);
     *count = 0;
     *out = found ? base_arena_alloc(&table->arena, (found->column_count + 1) * sizeof **out) : NULL;
     if (rc == BASE_OK && !*out)

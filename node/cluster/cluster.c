@@ -658,6 +658,7 @@ static int open_repl(struct nodei_cluster *cluster, const char *seeds, struct ba
     config.rack = base_slice_str(nodei_snitch_rack(s));
     config.forbidden_changes = nodei_settings_forbidden_changes(s);
     config.guest = node->guest;
+    config.schema_lease_ns = NODEI_SCHEMA_LEASE_NS;
     config.replace = base_slice_str(s->replace);
     config.num_tokens = (unsigned)s->num_tokens;
     config.read_timeout_ns = s->read_request_timeout_ns;

@@ -172,8 +172,9 @@ struct nodei_cluster {
     bool announced;
     char token[NET_TOKEN_LEN + 1];
     struct nodei_secrets secrets;
-    struct nodei_seeds *seeds; /* NULL on a coordinator-only node */
-    _Atomic int stage;         /* enum repl_stage, for other threads */
+    struct nodei_seeds *seeds;          /* NULL on a coordinator-only node */
+    _Atomic int stage;                  /* enum repl_stage, for other threads */
+    _Atomic uint64_t schema_recheck_ns; /* repl_schema_check.recheck_ns, for all sessions */
     pthread_mutex_t mutex;
     pthread_cond_t changed; /* of stage; and of calls that wait */
     uint64_t close_deadline_ns;
@@ -204,6 +205,9 @@ struct nodei_transaction {
 };
 
 /* node/query/on_loop_read.c: frees what it keeps; no read is under way */
+
+/* repl_config.schema_lease_ns. Members and their clients must use the same value. */
+#define NODEI_SCHEMA_LEASE_NS UINT64_C(50000000)
 
 /* Hand `task` to the loop. */
 void nodei_cluster_post(struct nodei_cluster *cluster, struct net_task *task);

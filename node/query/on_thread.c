@@ -305,6 +305,15 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
     return backend->prepare(session, query->text, &query->arena, &query->prepared, err);
 }
 
+/* Asks the cluster whether a statement may have been rejected because of an outdated schema. */
+static bool has_newer_schema(const struct node_query *query)
+{
+    struct node_session *session = query->client.session;
+    return query->schema && !query->is_foreign &&
+           node_refresh_schema(session, true, NULL) == BASE_OK &&
+           node_schema_epoch(session->node) > query->schema->epoch;
+}
+
 int node_query_prepare(struct node_session *session, struct base_slice text,
                        struct node_query **out, struct base_err *err)
 {
@@ -320,6 +329,12 @@ int node_query_prepare(struct node_session *session, struct base_slice text,
                                            .is_superuser = true},
                                 .session = session};
     int rc = prepare(query, text, err);
+    if (rc != BASE_OK && has_newer_schema(query)) {
+        base_schema_release(query->schema);
+        query->schema = NULL;
+        base_err_clear(err);
+        rc = prepare(query, text, err);
+    }
     if (rc == BASE_OK)
         *out = query;
     else

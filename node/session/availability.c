@@ -1,8 +1,9 @@
 /* Asks the event loop whether enough replicas are alive for a write, without sending the write,
- * and lets a coordinator-only node refresh the members' liveness before it fails a request. */
+ * and lets a coordinator-only node refresh the members' liveness and its schema. */
 #include <unistd.h>
 
 #include "base/type/key.h"
+#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
@@ -14,6 +15,8 @@
  * polls with exponential backoff, for about a second in total. */
 #define POLL_US_MIN 125u
 #define POLL_US_MAX 512000u
+#define SCHEMA_POLL_US_MAX 8000u
+#define SCHEMA_WAIT_NS UINT64_C(3000000000)
 
 static void check_on_loop(void *ctx, struct repl *repl)
 {
@@ -44,6 +47,36 @@ bool nodei_refresh_liveness(struct node_session *session)
         usleep(poll_us);
     }
     return false;
+}
+
+static void check_schema_on_loop(void *ctx, struct repl *repl)
+{
+    repl_check_schema(repl, ctx);
+}
+
+int node_refresh_schema(struct node_session *session, bool force, struct base_err *err)
+{
+    struct node *node = session->node;
+    if (!node->guest || !node->cluster)
+        return BASE_OK;
+    struct repl_schema_check check = {.since_ns = base_clock_mono(node->clock).ns, .force = force};
+    if (!force && check.since_ns < atomic_load(&node->cluster->schema_recheck_ns))
+        return BASE_OK;
+    unsigned poll_us = POLL_US_MIN;
+    while (nodei_on_loop(node, check_schema_on_loop, &check, NULL) == BASE_OK && check.pending) {
+        const uint64_t now_ns = base_clock_mono(node->clock).ns;
+        if (nodei_interrupted(session))
+            return base_err_set(err, BASE_E_INTERRUPTED,
+                                "interrupted while waiting for the cluster; nothing was done");
+        if (now_ns - check.since_ns > SCHEMA_WAIT_NS) {
+            check.recheck_ns = now_ns + NODEI_SCHEMA_LEASE_NS; /* a statement waits only once */
+            break;
+        }
+        usleep(poll_us);
+        poll_us = poll_us < SCHEMA_POLL_US_MAX ? 2 * poll_us : poll_us;
+    }
+    atomic_store(&node->cluster->schema_recheck_ns, check.recheck_ns);
+    return BASE_OK;
 }
 
 int nodei_check_available_in_cluster(struct node_session *session, const struct base_table *table,

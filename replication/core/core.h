@@ -284,7 +284,17 @@ struct repl {
     struct repli_old_copy *old_copy;
     struct repli_paxos *paxos;
     struct repli_guest *guest;
+    /* The schema leases that this member has granted (replication/core/leases.c). */
+    struct {
+        uint64_t epoch, end_ns; /* of the latest lease */
+        uint64_t older_end_ns;  /* of the latest lease for an earlier epoch than that */
+    } leases;
 };
+
+/* Records that a coordinator-only node may rely on the current epoch for schema_lease_ns. */
+void repli_lease_grant(struct repl *repl);
+/* Returns the time, possibly past, at which the last lease for an outdated epoch expires. */
+uint64_t repli_lease_get_outdated_end(const struct repl *repl);
 
 static inline bool repli_is_guest(const struct repl *repl)
 {

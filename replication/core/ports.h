@@ -286,6 +286,9 @@ struct repl_config {
     struct base_slice replace;
     /* stores nothing; `seeds` are its contacts, address is empty */
     bool guest;
+    /* How long a liveness report lets a coordinator-only node rely on its schema, and thus how long
+     * a schema change may be delayed (docs/decisions/0054). 0 disables leases. */
+    uint64_t schema_lease_ns;
     unsigned num_tokens;
     uint64_t read_timeout_ns, range_timeout_ns, write_timeout_ns, conditional_timeout_ns,
         counter_timeout_ns, metadata_timeout_ns;

@@ -14,7 +14,9 @@
  *     next.
  *  4. A change is put to another contact only if the one before certainly proposed nothing.
  *  5. A request does not fail on the basis of an old liveness report: it first waits for one that
- *     was requested after the failure (await_liveness, docs/decisions/0051). */
+ *     was requested after the failure (await_liveness, docs/decisions/0051).
+ *  6. A liveness report is also a lease on the schema of its epoch. Only statements renew it
+ *     (await_schema, docs/decisions/0054). */
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata.h"
@@ -24,6 +26,7 @@
 #include <stdio.h>
 
 #define CALL_TIMEOUT_NS UINT64_C(1000000000)
+#define RENEWAL_TIMEOUT_NS UINT64_C(250000000) /* statements wait: try another contact soon */
 #define LIVENESS_NS UINT64_C(1000000000)
 #define POLL_NS UINT64_C(2000000000)
 #define WAIT_MIN_NS UINT64_C(20000000)
@@ -53,6 +56,7 @@ struct repli_guest {
     bool snapshot_wanted, liveness_wanted, ready, has_liveness;
     struct repli_incoming incoming; /* the snapshot, as far as it has come */
     uint64_t liveness_ns;
+    uint64_t lease_epoch, lease_end_ns; /* from the latest report */
     /* A sweep asks one contact after another without backoff, until one reports the liveness. */
     size_t sweep_tries;      /* attempts that the current sweep has left; 0: there is no sweep */
     uint64_t sweep_began_ns; /* of the current or latest sweep */
@@ -342,6 +346,17 @@ static void poll_fired(struct repl *repl, struct repli_timer *timer)
     go_on(repl);
 }
 
+/* The contact counts the lease from a time after `sent_ns`. If the round trip took more than half
+ * of the lease, the lease is extended, or else a distant client would do nothing but renew it. */
+static void take_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
+{
+    const uint64_t lease_ns = repl->config.schema_lease_ns, trip_ns = repli_now(repl) - sent_ns;
+    repl->guest->lease_epoch = epoch;
+    repl->guest->lease_end_ns = 2 * trip_ns <= lease_ns
+                                    ? sent_ns + lease_ns
+                                    : repli_now(repl) + (trip_ns < lease_ns ? trip_ns : lease_ns);
+}
+
 static void liveness_told(struct repl *repl, struct repli_call *call, int rc,
                           const struct base_message *reply)
 {
@@ -360,6 +375,7 @@ static void liveness_told(struct repl *repl, struct repli_call *call, int rc,
     }
     if (good) {
         repli_clocks_follow(repl, call->sent_ns, reply);
+        take_lease(repl, call->sent_ns, reply->epoch);
         g->has_liveness = true;
         g->checked_ns = call->sent_ns;
         if (call->sent_ns >= g->sweep_began_ns)
@@ -405,9 +421,11 @@ static void ask_contact(struct repl *repl)
     if (repl->ring->member_count == 0 || g->wanted > repl_epoch(repl)) {
         fetch_entries(repl);
     } else if (g->liveness_wanted || !g->has_liveness) {
+        const bool is_renewal = repl->config.schema_lease_ns && g->ready && g->attempts == 0;
         g->liveness_call.done = liveness_told;
         repli_call_start(repl, &g->liveness_call, contact_peer(repl, g->contact), REPL_LANE_GOSSIP,
-                         REPL_VERB_LIVENESS, (struct base_slice){0}, CALL_TIMEOUT_NS);
+                         REPL_VERB_LIVENESS, (struct base_slice){0},
+                         is_renewal ? RENEWAL_TIMEOUT_NS : CALL_TIMEOUT_NS);
     }
 }
 
@@ -462,6 +480,28 @@ bool repli_guest_await_liveness(struct repl *repl, uint64_t since_ns)
         go_on(repl);
     }
     return true;
+}
+
+bool repli_guest_await_schema(struct repl *repl, uint64_t since_ns, bool force,
+                              uint64_t *recheck_ns)
+{
+    struct repli_guest *g = repl->guest;
+    const uint64_t now_ns = repli_now(repl), half_ns = repl->config.schema_lease_ns / 2;
+    const bool is_leased = since_ns < g->lease_end_ns;
+    const bool pending = ((force || !is_leased) && repli_guest_await_liveness(repl, since_ns)) ||
+                         (repl_epoch(repl) < g->lease_epoch && repl_epoch(repl) < g->wanted);
+    if (!is_leased) {
+        /* If silent contacts have delayed the statement, its next step does not wait again. */
+        *recheck_ns = now_ns > since_ns + half_ns ? now_ns + half_ns : 0;
+    } else if (now_ns + half_ns < g->lease_end_ns) {
+        *recheck_ns = g->lease_end_ns - half_ns;
+    } else {
+        /* A busy client renews in the background, so that its statements do not wait. */
+        *recheck_ns = g->lease_end_ns;
+        g->liveness_wanted = true;
+        go_on(repl);
+    }
+    return pending;
 }
 
 int repli_guest_check_contacts(struct repl *repl, bool *is_outdated, struct base_err *err)

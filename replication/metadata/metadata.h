@@ -72,6 +72,9 @@ void repli_guest_behind(struct repl *repl, uint64_t epoch);
  * requests one if necessary. Returns false once it has arrived or every contact has failed, and
  * always on a member. */
 bool repli_guest_await_liveness(struct repl *repl, uint64_t since_ns);
+/* Implements repl_check_schema on a coordinator-only node, and returns its `pending`. */
+bool repli_guest_await_schema(struct repl *repl, uint64_t since_ns, bool force,
+                              uint64_t *recheck_ns);
 /* Sets *is_outdated if the last liveness report is too old to rely on. Returns UNAVAILABLE if it is
  * outdated and every contact has failed to respond. */
 BASE_MUST int repli_guest_check_contacts(struct repl *repl, bool *is_outdated,

@@ -3,14 +3,15 @@
  * next finds the table.
  *
  * Each is asked by an ECHO: it carries our epoch, and a node answers it only once it has reached
- * that (replication/core/calls.c).
+ * that (replication/core/calls.c). Every member, including this one, also waits for the schema
+ * leases that it granted before the change (docs/decisions/0054).
  *
  * TRUNCATE has stricter rules, because a replica that has not applied it still returns the old rows
  * and acknowledges writes that it will discard (docs/decisions/0006-truncate-by-epoch.md). It
  * succeeds only if every replica that missed it is down, and those replicas cannot form a quorum.
  *
- * Invariant: every agreement has a call pending, or ends in the event that sees the last one; calls
- * have timeouts. */
+ * Invariant: every agreement has a call or its timer pending, or ends in the event that sees the
+ * last one; calls have timeouts. */
 #include "base/consistency.h"
 #include "base/schema/schema.h"
 #include "replication/metadata/metadata_private.h"
@@ -36,7 +37,8 @@ struct repli_agreement {
     struct repl *repl;
     struct repl_change *change; /* its outcome is filled */
     uint64_t deadline_ns;
-    size_t pending;
+    size_t pending; /* calls, and the timer */
+    struct repli_timer lease_timer;
     struct repli_agreement *next;
     size_t count;
     struct ask asks[];
@@ -166,6 +168,7 @@ static void agreement_end(struct repli_agreement *agreement)
     *at = agreement->next;
     for (size_t i = 0; i < agreement->count; i++)
         repli_call_cancel(repl, &agreement->asks[i].call);
+    repli_timer_disarm(repl, &agreement->lease_timer);
     check_truncate(repl, change, agreement);
     free(agreement);
     repl->client_requests--;
@@ -201,6 +204,14 @@ static void answered(struct repl *repl, struct repli_call *call, int rc,
         agreement_end(agreement);
 }
 
+static void leases_expired(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_agreement *agreement = BASE_CONTAINER(timer, struct repli_agreement, lease_timer);
+    (void)repl;
+    if (--agreement->pending == 0)
+        agreement_end(agreement);
+}
+
 static bool is_asked(const struct repl *repl, size_t member)
 {
     struct base_uuid host_id = repl->ring->members[member].host_id;
@@ -216,8 +227,11 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
     size_t count = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
         count += is_asked(repl, i);
+    const uint64_t lease_end_ns = repli_lease_get_outdated_end(repl);
+    const bool has_leases = repli_now(repl) < lease_end_ns;
     struct repli_agreement *agreement =
-        count ? calloc(1, sizeof *agreement + count * sizeof agreement->asks[0]) : NULL;
+        count || has_leases ? calloc(1, sizeof *agreement + count * sizeof agreement->asks[0])
+                            : NULL;
     if (!agreement) {
         check_truncate(repl, change, count ? NULL : &(struct repli_agreement){0});
         return false;
@@ -228,7 +242,11 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
     agreement->deadline_ns = repli_now(repl) + (is_truncate(change) ? timeout_ns / 2 + 1 : WAIT_NS);
     agreement->repl = repl;
     agreement->change = change;
-    agreement->pending = agreement->count = count;
+    agreement->count = count;
+    agreement->pending = count + has_leases;
+    agreement->lease_timer.fired = leases_expired;
+    if (has_leases)
+        repli_timer_arm(repl, &agreement->lease_timer, lease_end_ns);
     agreement->next = repl->metadata->agreements;
     repl->metadata->agreements = agreement;
     repl->client_requests++;

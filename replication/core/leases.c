@@ -1,0 +1,15 @@
+/* A member's record of the schema leases that it has granted (docs/decisions/0054). */
+#include "replication/core/core.h"
+#include "replication/replication.h"
+
+void repli_lease_grant(struct repl *repl)
+{
+    repl->leases.older_end_ns = repli_lease_get_outdated_end(repl);
+    repl->leases.epoch = repl_epoch(repl);
+    repl->leases.end_ns = repli_now(repl) + repl->config.schema_lease_ns;
+}
+
+uint64_t repli_lease_get_outdated_end(const struct repl *repl)
+{
+    return repl->leases.epoch < repl_epoch(repl) ? repl->leases.end_ns : repl->leases.older_end_ns;
+}
