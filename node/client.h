@@ -77,7 +77,7 @@ BASE_MUST int node_wait_ready(struct node_session *session, struct base_err *err
 
 struct base_schema *node_schema(struct node *node); /* a new reference to the current snapshot */
 uint64_t node_schema_epoch(struct node *node);      /* cheap: has anything changed? */
-/* Makes a coordinator-only node's snapshot include every schema change that has returned to its
+/* Makes a clustered node's snapshot include every schema change that has returned to its
  * client. Asks a contact only if the node's lease has expired or `force` is set, and blocks for
  * three seconds at most. If no contact responds, it returns BASE_OK and leaves it to the statement
  * to report the outage. Does nothing on other nodes. The only error is INTERRUPTED. */

@@ -64,7 +64,9 @@ void repl_check_schema(struct repl *repl, struct repl_schema_check *check)
 {
     repli_event_begin(repl);
     check->pending =
-        repli_guest_await_schema(repl, check->since_ns, check->force, &check->recheck_ns);
+        repli_is_guest(repl)
+            ? repli_guest_await_schema(repl, check->since_ns, check->force, &check->recheck_ns)
+            : repli_freshness_await_schema(repl, check->since_ns, check->force, &check->recheck_ns);
     repli_event_end(repl);
 }
 

@@ -159,6 +159,10 @@ static bool must_wait(struct repl *repl, const struct repl_inbound *in)
     const uint8_t verb = in->message.verb;
     if (in->message.epoch > repl_epoch(repl))
         return waits_for_epoch(verb);
+    if (verb == REPL_VERB_LIVENESS && !repli_is_guest(repl)) {
+        uint64_t ignored_ns; /* a member grants a lease only while it holds one itself */
+        return repli_freshness_await_schema(repl, repli_now(repl), false, &ignored_ns);
+    }
     if (verb == REPL_VERB_ECHO)
         return repli_now(repl) < repli_lease_get_outdated_end(repl);
     return (verb == REPL_VERB_WRITE || verb == REPL_VERB_WRITE_BATCH) &&

@@ -193,7 +193,7 @@ struct repl_schema_check {
     bool pending;        /* a contact is being asked, or the schema is being fetched: call again */
     uint64_t recheck_ns; /* if not pending: statements that begin before this need no check */
 };
-/* Checks that this coordinator-only node has every schema change that returned before since_ns, and
+/* Checks that this node has every schema change that returned before since_ns, and
  * renews its lease as needed. Does not block. The check also ends if no contact responds. */
 void repl_check_schema(struct repl *repl, struct repl_schema_check *check);
 

@@ -355,7 +355,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
     struct stat st;
     struct node_option tls[VTABI_CONNECT_OPTIONS];
     if (link->node && !node_is_forked(link->node))
-        return link->contacts ? node_refresh_schema(link->session, false, err) : BASE_OK;
+        return node_refresh_schema(link->session, false, err);
     if (link->node)
         return base_err_set(
             err, BASE_E_CLOSED,

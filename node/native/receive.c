@@ -9,10 +9,14 @@
  *     its bytes are gathered (limits.c). Else it waits where it is, and nothing is read.
  *  4. A stranger's messages are short: STRANGER_MESSAGE_MAX until he has logged in. What came while
  *     he did is wiped where it was received, taken apart or kept. */
+#include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/native/native_private.h"
+#include "replication/replication.h"
 
 #include <strings.h>
+
+#define SCHEMA_POLL_NS UINT64_C(500000)
 
 enum {
     RECEIVE_SIZE = 64 << 10,
@@ -195,6 +199,28 @@ static void end_turn(struct nodei_native_conn *conn)
     nodei_resume_soon(conn->native);
 }
 
+/* Returns true, and makes the connection wait, if this node must first confirm that it has not
+ * missed a schema change (docs/decisions/0054). */
+static bool wait_for_schema(struct nodei_native_conn *conn)
+{
+    struct nodei_native *native = conn->native;
+    struct nodei_cluster *cluster = native->node->cluster;
+    struct repl_schema_check check = {.since_ns = net_loop_now(native->loop).ns};
+    if (BASE_LIKELY(check.since_ns < atomic_load(&cluster->schema_recheck_ns)) ||
+        conn->stage != NODEI_NATIVE_READY)
+        return false;
+    repl_check_schema(cluster->repl, &check);
+    if (!check.pending) {
+        atomic_store(&cluster->schema_recheck_ns, check.recheck_ns);
+        return false;
+    }
+    conn->need = 0;
+    nodei_wait(conn);
+    if (!native->again.armed)
+        net_loop_arm(native->loop, &native->again, SCHEMA_POLL_NS);
+    return true;
+}
+
 static void release_room(struct nodei_native_conn *conn)
 {
     if (conn->reserved == 0)
@@ -247,6 +273,8 @@ static size_t take_messages(struct nodei_native_conn *conn, struct base_slice by
             end_turn(conn);
             break;
         }
+        if (pending && wait_for_schema(conn))
+            break;
         bool refuses = room == NODEI_ROOM_NONE; /* whatever is longer than a heartbeat */
         if (refuses)
             conn->in.frame_size_max = 1;

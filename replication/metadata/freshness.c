@@ -5,10 +5,15 @@
  * node that has not been current once since it started gets no such allowance. */
 #include "base/health/degraded.h"
 #include "replication/gossip/gossip.h"
+#include "replication/metadata/metadata.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 
 #define LAG_GRACE_NS UINT64_C(3000000000)
+/* Less than a schema change waits for a silent member (replication/metadata/schema_agreement.c). */
+#define MEMBER_LEASE_NS UINT64_C(900000000)
+#define PROBE_TIMEOUT_NS UINT64_C(200000000)
+#define CATCH_UP_NS UINT64_C(1000000000) /* a member that cannot catch up serves again after this */
 
 /* Returns true if the ring has a serving member other than this node. */
 static bool has_peers(const struct repl *repl)
@@ -84,4 +89,79 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
         base_degraded_add(report, BASE_DEGRADED_METADATA_STALE,
                           "this node is at metadata epoch %llu, the cluster at %llu",
                           (unsigned long long)repl_epoch(repl), (unsigned long long)cluster_epoch);
+}
+
+/* A member's lease on its schema. */
+
+static bool is_probing(const struct repli_freshness *f)
+{
+    for (size_t i = 0; i < BASE_COUNT(f->probes); i++)
+        if (f->probes[i].pending)
+            return true;
+    return false;
+}
+
+void repli_freshness_cancel_probes(struct repl *repl)
+{
+    struct repli_freshness *f = &repl->metadata->freshness;
+    for (size_t i = 0; i < BASE_COUNT(f->probes); i++)
+        repli_call_cancel(repl, &f->probes[i]);
+}
+
+/* The first response renews the lease. So does the last failure, because an isolated member still
+ * serves. */
+static void probe_ended(struct repl *repl, struct repli_call *call, int rc,
+                        const struct base_message *reply)
+{
+    struct repli_freshness *f = &repl->metadata->freshness;
+    (void)call;
+    if (rc != BASE_OK && is_probing(f))
+        return;
+    if (rc == BASE_OK && reply->epoch > f->probed_epoch) {
+        if (f->probed_epoch <= repl_epoch(repl))
+            f->probed_epoch_ns = repli_now(repl);
+        f->probed_epoch = reply->epoch;
+    }
+    f->checked_ns = f->probed_ns;
+    repli_freshness_cancel_probes(repl);
+    if (repl->behind) /* liveness requests may be waiting for the lease */
+        repli_timer_arm_after(repl, &repl->behind_timer, 0);
+}
+
+/* Asks the next few live members for their epochs. Returns false if there is none to ask. */
+static bool send_probes(struct repl *repl)
+{
+    struct repli_freshness *f = &repl->metadata->freshness;
+    const size_t count = repl->ring->member_count, self = (size_t)repli_self(repl);
+    size_t sent = 0;
+    if (is_probing(f))
+        return true;
+    f->probed_ns = repli_now(repl);
+    for (size_t i = 1; i < count && sent < BASE_COUNT(f->probes); i++) {
+        const struct repli_peer peer = repli_member_peer(repl, (self + i) % count);
+        if (!repl_is_alive(repl, peer.host_id))
+            continue;
+        f->probes[sent].done = probe_ended;
+        repli_call_start(repl, &f->probes[sent++], peer, REPL_LANE_GOSSIP, REPL_VERB_ECHO,
+                         (struct base_slice){0}, PROBE_TIMEOUT_NS);
+    }
+    return sent > 0;
+}
+
+bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool force,
+                                  uint64_t *recheck_ns)
+{
+    const struct repli_freshness *f = &repl->metadata->freshness;
+    const uint64_t now_ns = repli_now(repl), renew_ns = f->checked_ns + MEMBER_LEASE_NS / 2;
+    *recheck_ns = now_ns + repl->config.schema_lease_ns;
+    if (!repl->config.schema_lease_ns || repl->closing || repli_self(repl) < 0 ||
+        repl_stage(repl) != REPL_MEMBER)
+        return false;
+    if (f->checked_ns + (force ? 0 : MEMBER_LEASE_NS) < since_ns)
+        return send_probes(repl);
+    if (now_ns >= renew_ns)
+        (void)send_probes(repl); /* in the background, so that a busy member does not wait */
+    if (*recheck_ns > f->checked_ns + MEMBER_LEASE_NS)
+        *recheck_ns = f->checked_ns + MEMBER_LEASE_NS;
+    return repl_epoch(repl) < f->probed_epoch && now_ns - f->probed_epoch_ns < CATCH_UP_NS;
 }

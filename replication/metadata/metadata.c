@@ -542,6 +542,7 @@ static void metadata_close(struct repl *repl)
         proposal_finish(repl, list);
     }
     repli_agreements_close(repl);
+    repli_freshness_cancel_probes(repl);
     repli_regroup_close(repl);
     repli_timer_disarm(repl, &m->slow);
     repli_acceptor_close(repl);

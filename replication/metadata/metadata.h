@@ -72,6 +72,9 @@ void repli_guest_behind(struct repl *repl, uint64_t epoch);
  * requests one if necessary. Returns false once it has arrived or every contact has failed, and
  * always on a member. */
 bool repli_guest_await_liveness(struct repl *repl, uint64_t since_ns);
+/* Implements repl_check_schema on a member, and returns its `pending`. */
+bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool force,
+                                  uint64_t *recheck_ns);
 /* Implements repl_check_schema on a coordinator-only node, and returns its `pending`. */
 bool repli_guest_await_schema(struct repl *repl, uint64_t since_ns, bool force,
                               uint64_t *recheck_ns);

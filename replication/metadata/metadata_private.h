@@ -274,7 +274,13 @@ struct repli_freshness {
     bool was_current;         /* after that, this node has had the cluster's epoch once */
     uint64_t wanted_epoch;    /* an epoch that a live member has reached */
     uint64_t wanted_since_ns; /* monotonic: when that became known */
+    /* This member's own lease on its schema (docs/decisions/0054). Times are monotonic. */
+    struct repli_call probes[3];
+    uint64_t probed_ns;                     /* when the latest probes were sent */
+    uint64_t checked_ns;                    /* probed_ns of the latest probes that have ended */
+    uint64_t probed_epoch, probed_epoch_ns; /* the greatest reported; when this node fell behind */
 };
+void repli_freshness_cancel_probes(struct repl *repl);
 void repli_freshness_start(struct repl *repl);
 /* Call when this node's epoch has advanced or a greater one has been received. */
 void repli_freshness_update(struct repl *repl);
