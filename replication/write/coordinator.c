@@ -224,8 +224,10 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
     int member = slot_member(repl, slot);
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         return; /* 6: when somebody has it */
-    if ((slot->self && slot->rc != BASE_E_STALE) || op->dropped || (op->outdated && op->write) ||
-        slot->hopeless || (member >= 0 && !repli_hints_wanted(repl, (size_t)member)))
+    /* A write that its only replica, this node, has refused must not take effect later. */
+    const bool is_refused = slot->self && slot->rc != BASE_E_STALE && unit->slot_count == 1;
+    if (is_refused || op->dropped || (op->outdated && op->write) || slot->hopeless ||
+        (member >= 0 && !repli_hints_wanted(repl, (size_t)member)))
         return;
     bool any = op->consistency == BASE_CL_ANY,
          hold = op->write && repli_is_guest(repl) && !op->settle;

@@ -28,6 +28,9 @@
 #define DISPATCH_SOON_NS (UINT64_C(1) * 1000000000u)
 #define KEEPERS_TRIED_MAX 3u /* members that are asked to keep a hint for us */
 
+/* What happens to a hint that this node's store refuses. */
+enum on_refusal { ON_REFUSAL_FAIL, ON_REFUSAL_FORWARD };
+
 struct repli_hint_put {
     struct repl_store_op store_op;
     struct repl *repl;
@@ -37,9 +40,16 @@ struct repli_hint_put {
     int64_t created_us, expiry_s;
     size_t size;
     struct base_buf group;
+    struct base_buf mutations; /* a copy for ON_REFUSAL_FORWARD, and otherwise empty */
+    size_t mutation_count;
+    int64_t deferred_us; /* as for repli_hint_put_dated */
     void (*done)(struct repl *repl, void *ctx, int rc);
     void *ctx;
 };
+
+static int entrust(struct repl *repl, struct base_uuid host_id, int64_t deferred_us,
+                   struct base_slice mutations, size_t mutation_count,
+                   void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
 
 /* Hosts. */
 
@@ -165,6 +175,7 @@ static void put_free(struct repl *repl, struct repli_hint_put *put)
     BASE_ASSERT(repl->hints->pending_bytes >= put->size);
     repl->hints->pending_bytes -= put->size;
     base_buf_fini(&put->group);
+    base_buf_fini(&put->mutations);
     free(put);
 }
 
@@ -190,6 +201,10 @@ static void put_ended(struct repl *repl, struct repli_hint_put *put)
         repl->stats.hints_created++;
         host->arrivals++;
         host_add(repl, host, 1, put->size, put->expiry_s);
+    } else if (put->mutations.len && !repl->closing &&
+               entrust(repl, host->host_id, put->deferred_us, base_buf_view(&put->mutations),
+                       put->mutation_count, done, ctx) == BASE_OK) {
+        done = NULL;
     } else {
         repl->stats.hints_failed++;
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: one is not kept: %s",
@@ -249,7 +264,7 @@ static int check_put(struct repl *repl, struct base_slice mutations, size_t muta
 }
 
 static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferred_us,
-                     struct base_slice mutations, size_t mutation_count,
+                     struct base_slice mutations, size_t mutation_count, enum on_refusal on_refusal,
                      void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
 {
     int32_t ttl;
@@ -271,7 +286,12 @@ static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferr
     put->created_us = repl->ports.timestamp(repl->ports.ctx);
     put->done = done;
     put->ctx = ctx;
+    put->mutation_count = mutation_count;
+    put->deferred_us = deferred_us;
+    base_buf_init(&put->mutations, SIZE_MAX);
     rc = put_encode(repl, put, mutations, mutation_count, deferred_us, ttl);
+    if (rc == BASE_OK && on_refusal == ON_REFUSAL_FORWARD)
+        rc = base_buf_put_slice(&put->mutations, mutations);
     if (rc != BASE_OK) {
         repl->stats.hints_failed++;
         put_free(repl, put);
@@ -290,7 +310,7 @@ static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferr
     return BASE_OK;
 }
 
-/* Of a guest, or of a member that leaves: a live member keeps it. */
+/* A live member keeps the hints of a guest, of a leaving member, and of one whose store fails. */
 
 struct repli_entrusted {
     struct repli_call call;
@@ -319,11 +339,10 @@ static void entrusted_end(struct repl *repl, struct repli_entrusted *hint, int r
 {
     void (*done)(struct repl *, void *, int) = hint->done;
     void *ctx = hint->ctx;
-    /* who leaves keeps it as long as there is nobody: it does not go before it has handed it over
-     * */
+    /* If no member took it, try our own store. A leaving node stays until it has delivered it. */
     if (rc != BASE_OK && !repli_is_guest(repl) && !repl->closing &&
         put_start(repl, hint->host_id, hint->deferred_us, hint->mutations, hint->mutation_count,
-                  done, ctx) == BASE_OK) {
+                  ON_REFUSAL_FAIL, done, ctx) == BASE_OK) {
         entrusted_free(hint);
         return;
     }
@@ -341,7 +360,7 @@ static int find_keeper(const struct repl *repl, const struct repli_entrusted *hi
     int found = -1;
     for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *m = &ring->members[i];
-        bool tried = base_uuid_equal(m->host_id, hint->host_id);
+        bool tried = base_uuid_equal(m->host_id, hint->host_id) || repli_is_self(repl, m->host_id);
         for (unsigned j = 0; j < hint->tried_count; j++)
             tried |= base_uuid_equal(m->host_id, hint->tried[j]);
         if (tried || m->state != RING_MEMBER_NORMAL || !repl_is_alive(repl, m->host_id))
@@ -417,9 +436,10 @@ static int entrust(struct repl *repl, struct base_uuid host_id, int64_t deferred
     return BASE_OK;
 }
 
-void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
-                          int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
-                          void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
+static void keep_hint(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                      int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
+                      enum on_refusal on_refusal,
+                      void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
 {
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX);
@@ -428,10 +448,19 @@ void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t 
     if (rc == BASE_OK)
         rc = repli_is_guest(repl) || repli_is_leaving(repl)
                  ? entrust(repl, host_id, deferred_us, mutations, mutation_count, done, ctx)
-                 : put_start(repl, host_id, deferred_us, mutations, mutation_count, done, ctx);
+                 : put_start(repl, host_id, deferred_us, mutations, mutation_count, on_refusal,
+                             done, ctx);
     base_buf_fini(&stamped);
     if (rc != BASE_OK && done)
         done(repl, ctx, rc);
+}
+
+void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
+                          int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
+                          void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
+{
+    keep_hint(repl, host_id, epoch, deferred_us, mutations, mutation_count, ON_REFUSAL_FORWARD,
+              done, ctx);
 }
 
 void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
@@ -441,7 +470,7 @@ void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
     repli_hint_put_dated(repl, host_id, epoch, 0, mutations, mutation_count, done, ctx);
 }
 
-/* HINT: a guest asks, or who leaves. */
+/* HINT: another node asks this one to keep a hint. */
 
 struct asked {
     struct repl_inbound *in;
@@ -491,8 +520,9 @@ static void keep_for_other(struct repl *repl, struct repl_inbound *in, struct ba
         return;
     }
     *asked = (struct asked){in, cost};
-    repli_hint_put_dated(repl, host_id, in->message.epoch, deferred_us, mutations, count,
-                         asked_done, asked);
+    /* The sender tries other members itself. Forwarding could circle among full disks. */
+    keep_hint(repl, host_id, in->message.epoch, deferred_us, mutations, count, ON_REFUSAL_FAIL,
+              asked_done, asked);
 }
 
 static void hints_handle(struct repl *repl, struct repl_inbound *in)

@@ -132,6 +132,39 @@ START_TEST(any_by_a_hint)
 }
 END_TEST
 
+/* The coordinator can store neither the write nor a hint, for itself or for a dead replica. */
+START_TEST(full_coordinator_forwards_its_hints)
+{
+    begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
+    sim_fs_fail(w.nodes[0].fs, SIM_FS_WRITE, 0, UINT64_MAX, BASE_E_NOSPACE);
+    put_many(0, 0, 5, BASE_CL_ONE);
+    ck_assert_int_eq(count_rows(0, 0, 5), 0);
+    ck_assert_uint_eq(hints_for(1, 0), 5);
+    ck_assert_uint_eq(hints_for(1, 2), 5);
+    sim_fs_clear_faults(w.nodes[0].fs);
+    wt_start(2);
+    wt_settle();
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_int_eq(count_rows(0, 0, 5), 5);
+    ck_assert_int_eq(count_rows(2, 0, 5), 5);
+    wt_end();
+}
+END_TEST
+
+START_TEST(hints_do_not_circle_among_full_disks)
+{
+    begin(&(struct wt_options){.nodes = 3, .rf = 3}, 3);
+    for (size_t i = 0; i < 3; i++)
+        sim_fs_fail(w.nodes[i].fs, SIM_FS_WRITE, 0, UINT64_MAX, BASE_E_NOSPACE);
+    ck_assert_int_ne(wt_put(0, 0, 1, "x", BASE_CL_ANY), BASE_OK);
+    cluster_run(&w, 5 * CLUSTER_S);
+    ck_assert_uint_eq(w.net.by_verb[REPL_VERB_HINT], 2 * 4); /* requests and replies */
+    for (size_t i = 0; i < 3; i++)
+        sim_fs_clear_faults(w.nodes[i].fs);
+    wt_end();
+}
+END_TEST
+
 /* Which are handed over. */
 
 START_TEST(expiry)
@@ -689,6 +722,8 @@ int main(void)
     tcase_add_test(tcase, room);
     tcase_add_test(tcase, off);
     tcase_add_loop_test(tcase, any_by_a_hint, 0, 2);
+    tcase_add_test(tcase, full_coordinator_forwards_its_hints);
+    tcase_add_test(tcase, hints_do_not_circle_among_full_disks);
     tcase_add_test(tcase, expiry);
     tcase_add_loop_test(tcase, forwarded_hints_keep_their_age, 0, 2);
     tcase_add_loop_test(tcase, truncated_and_dropped, 0, 2);
