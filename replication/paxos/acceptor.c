@@ -54,7 +54,7 @@ struct repli_paxos_ask {
     struct base_slice body;
     uint64_t ballot, former, deadline_ns, epoch; /* … that it was planned at */
     size_t admitted;
-    bool accept, deep, waits, has_reads, confirms, reading_done;
+    bool accept, deep, waits, has_reads, confirms, is_owner, reading_done;
     struct base_slice wanted, mutation; /* PREPARE's */
     struct base_reader wanted_left;
     bool needs_summary, reading_summary;
@@ -429,12 +429,13 @@ static bool is_undecided(const struct repl *repl, const struct repli_instance *i
 }
 
 /* Who looks deeply finds out what became of a write; of a transaction only when it is time for
- * that, or if it is his. */
+ * that, or if it is his. A coordinator that resolves its own transaction never waits: it can tell
+ * the outcome only until the others begin to resolve it. */
 static bool is_held(const struct repl *repl, const struct repli_instance *i,
                     const struct repli_paxos_ask *ask)
 {
     const bool is_fresh = repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
-                          i->accepted != ask->former;
+                          i->accepted != ask->former && !ask->is_owner;
     return is_undecided(repl, i) && (!ask->deep || is_fresh);
 }
 
@@ -617,6 +618,7 @@ static bool read_prepare(struct repli_paxos_ask *ask, struct base_reader *in,
     ask->waits = flags & REPLI_PREPARE_WAITS;
     ask->has_reads = flags & REPLI_PREPARE_READS;
     ask->confirms = flags & REPLI_PREPARE_CONFIRM;
+    ask->is_owner = flags & REPLI_PREPARE_OWNER;
     ask->mutation = base_slice(in->p, base_reader_left(in));
     if (!base_mutation_decode(in, &m) || base_reader_left(in) > 0 || !base_mutation_check(&m))
         return false;

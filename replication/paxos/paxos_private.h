@@ -132,6 +132,9 @@ enum {
     /* An le64 timestamp follows the flags. The promise is to carry a summary of the data since then
      * that the mutation would overwrite (base/row/overwrite/overwrite.h). */
     REPLI_PREPARE_SUMMARY = 0x10,
+    /* With DEEP: a coordinator is resolving its own transaction and will end no other, so it need
+     * not wait for recent parts. Older programs ignore this flag. */
+    REPLI_PREPARE_OWNER = 0x20,
 };
 
 /* An answer to PREPARE (docs/formats/messages.md). Borrowed from it. */

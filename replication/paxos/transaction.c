@@ -16,7 +16,7 @@
  *  1. It has happened if, and only if, a majority of each partition has accepted its part.
  *  2. A partition's part is replaced only when the transaction is over everywhere: written by
  *     majorities, or void in all. So a partition that has none of it, while another one has, never
- *     had it. (Who is answered is told of void ones only if that is certain: `is_certain`.)
+ *     had it. (Who is answered is told of void ones only if that is certain: `is_aborted`.)
  *  3. Partitions that are only read have parts, too: else what was read could have changed before
  *     the others were accepted. When nothing is written it is enough that all promises still
  *     stand.
@@ -72,14 +72,17 @@ struct transaction {
     struct base_arena arena;
     struct base_uuid id;
     enum phase phase;
-    bool unsure;   /* a part of it may be accepted somewhere */
-    bool is_final; /* it has taken effect, or never will */
-    int level;     /* invariant 6 */
-    unsigned busy; /* loops that ask for votes; once it has happened, its writes */
+    bool unsure;        /* a part of it may be accepted somewhere */
+    bool is_final;      /* it has taken effect, or never will */
+    bool is_conclusive; /* is_look_conclusive() in the current round */
+    bool is_aborted;    /* a conclusive round has voided it, so it may be tried again */
+    int level;          /* invariant 6 */
+    unsigned busy;      /* loops that ask for votes; once it has happened, its writes */
     struct part *parts;
     size_t part_count;
     struct base_transaction_partition *partitions;
-    uint64_t started_ns, deadline_ns, proposed_ns;
+    uint64_t started_ns, deadline_ns;
+    uint64_t proposed_ns, proposed_ballot, proposed_epoch; /* of the first ACCEPT */
     struct repli_timer deadline, again;
     size_t admitted;
 };
@@ -568,6 +571,8 @@ static void promised(struct repl *repl, struct transaction *t)
         fail(repl, t, rc, err.text[0] ? err.text : base_err_words(rc));
     } else if (what->mutation_count) {
         t->proposed_ns = repli_now(repl);
+        t->proposed_ballot = t->parts[0].poll.ballot;
+        t->proposed_epoch = t->parts[0].poll.epoch;
         accept_all(repl, t, PHASE_ACCEPT);
     } else if (t->part_count > 1) {
         prepare_all(repl, t, PHASE_CONFIRM, REPLI_PREPARE_CONFIRM);
@@ -584,7 +589,7 @@ static void resolve(struct repl *repl, struct transaction *t)
     if (!plan(repl, t))
         return;
     next_ballot(repl, t);
-    prepare_all(repl, t, PHASE_LOOK, REPLI_PREPARE_DEEP);
+    prepare_all(repl, t, PHASE_LOOK, REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWNER : 0u));
 }
 
 static int find_part(struct transaction *t, struct part *part, bool *is_written)
@@ -604,25 +609,33 @@ static int find_part(struct transaction *t, struct part *part, bool *is_written)
     return base_arena_copy(&t->arena, last->promise.value, &part->value);
 }
 
-/* A replica that has kept a part for so long looks, too, and may have ended it: then nothing is
- * found, whatever became of it. Before that it never had it. */
-static bool is_certain(struct repl *repl, const struct transaction *t)
+/* Returns whether promises that lack a part prove that the transaction has not happened. They would
+ * also lack it if another node had completed the transaction, which none does before
+ * REPLI_PAXOS_SETTLE_NS. Later, the proof is a partition whose replicas are unchanged and have
+ * chosen nothing since our ACCEPT. A void value is no proof: whoever finds nothing proposes one,
+ * even after the transaction has been completed. */
+static bool is_look_conclusive(struct repl *repl, struct transaction *t)
 {
-    bool is_void = false;
-    for (size_t i = 0; i < t->part_count; i++)
-        is_void |= t->parts[i].found == FOUND_VOID;
-    return is_void || repli_now(repl) - t->proposed_ns < REPLI_PAXOS_SETTLE_NS;
+    if (repli_now(repl) - t->proposed_ns < REPLI_PAXOS_SETTLE_NS)
+        return true;
+    for (size_t i = 0; i < t->part_count && !repli_is_outdated(repl, t->proposed_epoch); i++) {
+        struct repli_poll *poll = &t->parts[i].poll;
+        uint64_t done;
+        (void)repli_poll_find(poll, &done);
+        if (!poll->range->move && poll->found < t->proposed_ballot && done < t->proposed_ballot)
+            return true;
+    }
+    return false;
 }
 
 /* It has not happened, and never will. */
 static void is_void(struct repl *repl, struct transaction *t)
 {
-    const bool certain = t->client && is_certain(repl, t);
     tell_all(repl, t, true);
     if (!t->client) {
         end(repl, t, BASE_OK);
-    } else if (certain) {
-        t->unsure = false;
+    } else if (t->is_aborted) {
+        t->unsure = t->is_aborted = false;
         wait_and_try(repl, t, 0);
     } else {
         t->is_final = true;
@@ -652,6 +665,7 @@ static void looked(struct repl *repl, struct transaction *t)
         parts += t->parts[i].found == FOUND_PART;
     }
     const bool has_happened = parts == t->part_count || is_written;
+    t->is_conclusive = t->client && is_look_conclusive(repl, t);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct part *part = &t->parts[i];
         part->is_asked = (part->found == FOUND_PART) == has_happened;
@@ -703,6 +717,7 @@ static void all_agreed(struct repl *repl, struct transaction *t)
         looked(repl, t);
         break;
     case PHASE_VOID_SOME:
+        t->is_aborted |= t->is_conclusive;
         void_rest(repl, t);
         break;
     case PHASE_VOID_REST:

@@ -11,6 +11,8 @@
 #include "base/row/read.h"
 #include "base/row/transaction.h"
 #include "base/type/key.h"
+#include "replication/core/verbs.h"
+#include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "tests/lib/bank.h"
 #include "tests/lib/rng.h"
@@ -261,6 +263,44 @@ START_TEST(coordinator_dies)
 }
 END_TEST
 
+static void report_broken_connections(struct cluster_options *o)
+{
+    o->refused_percent = 100;
+}
+
+/* One replica stops and another restarts at some moment of a transaction. The coordinator needs
+ * several rounds to learn the outcome, and must not wait for its own parts to grow old. */
+START_TEST(restarts_leave_no_outcome_unknown)
+{
+    static struct job j;
+    wt_init(&(struct wt_options){.nodes = 3,
+                                 .guests = 1,
+                                 .rf = 3,
+                                 .seed = (uint64_t)_i + 1,
+                                 .tune = report_broken_connections});
+    wt_start_all();
+    open_accounts(0);
+    const uint64_t from_ns = w.now_ns;
+    init_job(&j, bank_make_transfer(2, 3, 40));
+    begin(&j, 3);
+    while (!w.net.by_verb[REPL_VERB_PAXOS_ACCEPT])
+        cluster_step(&w);
+    for (int i = 0; i < _i % 6; i++)
+        cluster_step(&w);
+    cluster_node_kill(&w.nodes[1], false);
+    cluster_node_kill(&w.nodes[2], false);
+    wt_start(2);
+    ck_assert(cluster_run_until(&w, is_done, &j, 60 * CLUSTER_S));
+    ck_assert_msg(j.transaction.outcome.rc == BASE_OK, "%s", j.transaction.outcome.err.text);
+    ck_assert_uint_lt(w.now_ns - from_ns, REPLI_PAXOS_SETTLE_NS);
+    end(&j, 0);
+    init_job(&j, bank_make_audit());
+    ck_assert_int_eq(run(&j, 0, 0), BASE_OK);
+    ck_assert_int_eq(j.model.values[2].gain, -40);
+    wt_end();
+}
+END_TEST
+
 /* Over seeds. */
 
 static uint64_t seeded;
@@ -323,6 +363,10 @@ int main(void)
     tcase_add_loop_test(hand, crowd, 0, 5);
     tcase_add_loop_test(hand, coordinator_dies, 0, 60);
     suite_add_tcase(s, hand);
+    TCase *restarts = tcase_create("restarts");
+    tcase_set_timeout(restarts, 120);
+    tcase_add_loop_test(restarts, restarts_leave_no_outcome_unknown, 0, 24);
+    suite_add_tcase(s, restarts);
     TCase *random = tcase_create("seeds");
     tcase_set_timeout(random, 600);
     tcase_add_loop_test(random, money_moves, 0, 5);
