@@ -493,6 +493,9 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
     struct lsmi_compact *c = &table->compact;
     struct lsmi_view *old = NULL;
     int rc = BASE_OK;
+    if (c->salvage && atomic_load(&c->inputs[0]->keep) &&
+        (rc = lsmi_set_aside_corrupt(table, c->inputs[0], err)) != BASE_OK)
+        return rc;
     pthread_mutex_lock(&store->manifest_lock);
     if (!inputs_still_there(table)) {
         if (c->sstable)

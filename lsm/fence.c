@@ -440,7 +440,7 @@ void lsm_fences_watch(struct lsm_store *store, void (*changed)(void *ctx), void 
     pthread_mutex_unlock(&store->fence_lock);
 }
 
-void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id)
+void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool keep)
 {
     struct lsm_table *table = lsmi_table_acquire(store, table_id);
     bool due = false;
@@ -449,8 +449,11 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id)
     pthread_mutex_lock(&table->lock);
     for (size_t i = 0; i < table->view->sstable_count; i++) {
         struct lsm_sstable *sst = table->view->sstables[i];
-        if (lsmi_sstable_health(sst) != LSMI_SOUND)
-            due |= atomic_exchange(&sst->health, LSMI_DOOMED) != LSMI_DOOMED;
+        if (lsmi_sstable_health(sst) == LSMI_SOUND)
+            continue;
+        if (keep)
+            atomic_store(&sst->keep, true);
+        due |= atomic_exchange(&sst->health, LSMI_DOOMED) != LSMI_DOOMED;
     }
     pthread_mutex_unlock(&table->lock);
     if (due && store->replayed)

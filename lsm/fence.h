@@ -13,7 +13,7 @@
  *  2. Salvaged. After lsm_fences_salvage, the file is replaced by a copy of its readable blocks.
  *     The same manifest edit replaces its pending fences by fences, with new ids, that cover
  *     the keys that were lost. The store never takes this step by itself, because it may
- *     hold the only copy of the data.
+ *     hold the only copy of the data. lsm_table_discard takes it, but sets the file aside.
  *  3. Cleared, by lsm_fence_clear once the caller has written the range again from other replicas,
  *     or by lsm_scrub, which accepts the loss. Truncating or dropping a table clears its fences.
  *
@@ -60,8 +60,9 @@ void lsm_fences_watch(struct lsm_store *store, void (*changed)(void *ctx), void 
 
 /* Permits the store to discard the unreadable blocks behind the table's present pending fences, and
  * starts that in the background, ahead of other compactions. Call it when other replicas can supply
- * the data. Repeating the call is harmless. Failures (a full disk) are retried. [loop] */
-void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id);
+ * the data. If they may lack some of it, pass `keep`: each corrupt file is then first linked into
+ * LSM_SET_ASIDE_DIR. Repeating the call is harmless. Failures (a full disk) are retried. [loop] */
+void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool keep);
 
 /* Adds a salvaged fence over [first, last] for loss that the caller knows of. It is durable on
  * success. If only the manifest could not be written (NOSPACE, IO), the fence holds in memory and

@@ -248,7 +248,8 @@ BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
 /* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
  * without leaving tombstones. If there are any, it flushes the table and waits for a major
  * compaction. The caller must keep writes to these ranges away, and must not call lsm_table_own
- * meanwhile. After a failure some of the rows may remain. */
+ * meanwhile. If corrupt SSTables are in the way, the table's corrupt files are set aside and
+ * salvaged, and their fences remain (lsm/fence.h). After a failure some of the rows may remain. */
 BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens,
                                 size_t count, struct base_err *err);
 /* If the table has anything in these token ranges, flushes it and makes durable hard links to all

@@ -257,7 +257,7 @@ static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, s
     for (;;) {
         bool done = true;
         int rc = BASE_OK;
-        lsm_fences_salvage(store, table->id);
+        lsm_fences_salvage(store, table->id, false);
         pthread_mutex_lock(&table->lock);
         for (size_t i = 0; i < table->view->sstable_count && !table->dropped; i++)
             done &= lsmi_sstable_health(table->view->sstables[i]) == LSMI_SOUND;

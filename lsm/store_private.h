@@ -248,6 +248,9 @@ int64_t lsmi_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_
 struct lsmi_owned *lsmi_owned_new(const struct lsm_tokens *tokens, size_t count);
 struct lsmi_owned *lsmi_owned_acquire(struct lsm_table *table);
 void lsmi_owned_release(struct lsmi_owned *owned);
+/* Makes a durable hard link to a corrupt SSTable, as lsm_table_set_aside does, and logs it. A
+ * missing file is not an error. */
+int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err);
 /* Adds the state data_set_aside until the operator has removed the files. */
 void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report);
 

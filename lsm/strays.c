@@ -10,6 +10,7 @@
 
 #include "base/fs.h"
 #include "base/health/degraded.h"
+#include "base/log.h"
 #include "base/row/merge.h"
 #include "base/row/read.h"
 #include "lsm/sstable/format.h"
@@ -170,18 +171,6 @@ static struct lsmi_owned *new_complement(const struct lsm_tokens *tokens, size_t
     return owned;
 }
 
-/* Returns BUSY with the reason why compactions have left rows behind. */
-static int describe_leftovers(struct lsm_table *table, struct base_err *err)
-{
-    struct lsm_fence fence;
-    pthread_mutex_lock(&table->lock);
-    if (lsmi_fence_find(table, INT64_MIN, INT64_MAX, true, &fence))
-        lsmi_fence_error(table->store, table->desc->desc.name, &fence, err);
-    pthread_mutex_unlock(&table->lock);
-    return fence.id ? base_err_wrap(err, BASE_E_BUSY, "a corrupt SSTable cannot be compacted")
-                    : base_err_set(err, BASE_E_BUSY, "the ranges are still being written");
-}
-
 int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
                       struct base_err *err)
 {
@@ -194,6 +183,8 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, 
         return base_err_no_memory(err, "discard rows");
     struct lsmi_owned *owned = swap_owned(table, others);
     for (int attempt = 0; rc == BASE_OK && found && attempt < DISCARD_ATTEMPTS_MAX; attempt++) {
+        if (attempt > 0) /* A compaction leaves out corrupt files. It waits for their salvage. */
+            lsm_fences_salvage(table->store, table->id, true);
         rc = lsm_flush(table->store, table, NULL, err);
         if (rc == BASE_OK)
             rc = lsm_compact(table->store, table, NULL, err);
@@ -202,7 +193,7 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, 
     }
     lsmi_owned_release(swap_owned(table, owned));
     if (rc == BASE_OK && found)
-        rc = describe_leftovers(table, err);
+        rc = base_err_set(err, BASE_E_BUSY, "the ranges are still being written");
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "discard rows");
 }
 
@@ -213,51 +204,65 @@ static void get_set_aside_dir(const struct lsm_store *store, char path[LSMI_PATH
     snprintf(path, LSMI_PATH_MAX, "%s/" LSM_SET_ASIDE_DIR, store->dir);
 }
 
-static int link_sstables(struct lsm_table *table, const char *dir, struct base_err *err)
+static int link_sstable(struct lsm_store *store, const struct lsm_sstable *sst, const char *dir,
+                        struct base_err *err)
 {
-    struct lsmi_view *view = lsmi_view_acquire(table);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < view->sstable_count; i++) {
-        char from[LSMI_PATH_MAX], to[3 * LSMI_PATH_MAX];
-        if (!view->sstables[i]->file) /* a stand-in for a missing file */
-            continue;
-        lsmi_sstable_path(table->store, lsmi_sst_info(view->sstables[i])->id, from);
-        snprintf(to, sizeof to, "%s%s", dir, strrchr(from, '/'));
-        rc = base_fs_link(table->store->options.fs, from, to, err);
-        if (rc == BASE_E_EXISTS) { /* from an interrupted attempt: SSTable IDs are not reused */
-            base_err_clear(err);
-            rc = BASE_OK;
-        }
-    }
-    lsmi_view_release(view);
-    return rc;
+    char from[LSMI_PATH_MAX], to[3 * LSMI_PATH_MAX];
+    lsmi_sstable_path(store, sst->info.id, from);
+    snprintf(to, sizeof to, "%s%s", dir, strrchr(from, '/'));
+    int rc = base_fs_link(store->options.fs, from, to, err);
+    /* An existing link is from an interrupted attempt, because SSTable IDs are not reused. */
+    if (rc != BASE_E_EXISTS && (rc != BASE_E_NOTFOUND || lsmi_sstable_health(sst) == LSMI_SOUND))
+        return rc;
+    base_err_clear(err);
+    return BASE_OK;
 }
 
-int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
-                        bool *linked, struct base_err *err)
+static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sstables, size_t count,
+                         struct base_err *err)
 {
     struct lsm_store *store = table->store;
     struct base_fs *fs = store->options.fs;
     char root[LSMI_PATH_MAX], dir[2 * LSMI_PATH_MAX];
-    int rc = find_rows(table, tokens, count, linked, err);
-    if (rc != BASE_OK || !*linked)
-        return rc;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     get_set_aside_dir(store, root);
     snprintf(dir, sizeof dir, "%s/%s", root, desc->desc.name);
     lsmi_desc_release(desc);
-    rc = lsm_flush(store, table, NULL, err);
-    if (rc == BASE_OK)
-        rc = base_fs_mkdir(fs, root, err);
+    int rc = base_fs_mkdir(fs, root, err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(fs, dir, err);
-    if (rc == BASE_OK)
-        rc = link_sstables(table, dir, err);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        rc = link_sstable(store, sstables[i], dir, err);
     const char *const changed[] = {dir, root, store->dir};
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(changed); i++)
         rc = base_fs_sync_dir(fs, changed[i], err);
     atomic_store(&store->nothing_set_aside, false);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "set data aside in %s", dir);
+}
+
+int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
+                        bool *linked, struct base_err *err)
+{
+    int rc = find_rows(table, tokens, count, linked, err);
+    if (rc != BASE_OK || !*linked || (rc = lsm_flush(table->store, table, NULL, err)) != BASE_OK)
+        return rc;
+    struct lsmi_view *view = lsmi_view_acquire(table);
+    rc = link_sstables(table, view->sstables, view->sstable_count, err);
+    lsmi_view_release(view);
+    return rc;
+}
+
+int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err)
+{
+    if (!sst->file) /* a stand-in for a missing file */
+        return BASE_OK;
+    int rc = link_sstables(table, &sst, 1, err);
+    if (rc == BASE_OK)
+        base_logf(table->store->options.log, BASE_LOG_WARN,
+                  "the corrupt SSTable %s is set aside in store/" LSM_SET_ASIDE_DIR
+                  " of the data directory, because it may hold the only copy of some rows",
+                  sst->path);
+    return rc;
 }
 
 static int count_name(void *ctx, const char *name)
@@ -281,5 +286,5 @@ void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report
         atomic_store(&store->nothing_set_aside, false);
     if (tables)
         base_degraded_add(report, BASE_DEGRADED_DATA_SET_ASIDE,
-                          "%s holds outdated files of %zu tables", dir, tables);
+                          "%s holds outdated or corrupt files of %zu tables", dir, tables);
 }

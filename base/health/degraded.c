@@ -47,7 +47,7 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                     "Keep the other members running; the node rebuilds its data "
                                     "from them."},
     [BASE_DEGRADED_DATA_SET_ASIDE] = {"data_set_aside", BASE_OK,
-                                      "outdated files were moved to store/set_aside",
+                                      "outdated or corrupt files were moved to store/set_aside",
                                       "Delete that directory when the node has been rebuilt and no "
                                       "rows are missing."},
     [BASE_DEGRADED_DIVERGED] = {"diverged", BASE_E_STOPPED,

@@ -129,6 +129,7 @@ struct lsm_sstable {
                        struct base_err *err);
     void *owner;
     _Atomic int health; /* the owner's (enum lsmi_health); initially 0 */
+    _Atomic bool keep;  /* the owner sets the file aside before it salvages it */
     _Atomic uint32_t refs;
     _Atomic bool removed; /* remove the file with the last reference */
     struct base_fs *fs;

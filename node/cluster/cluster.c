@@ -320,9 +320,9 @@ static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
     return nodei_list_fences(((struct nodei_cluster *)ctx)->node->store, out, count);
 }
 
-static void salvage_table(void *ctx, struct base_uuid table_id)
+static void salvage_table(void *ctx, struct base_uuid table_id, bool keep)
 {
-    lsm_fences_salvage(((struct nodei_cluster *)ctx)->node->store, table_id);
+    lsm_fences_salvage(((struct nodei_cluster *)ctx)->node->store, table_id, keep);
 }
 
 static void report_fences(struct net_task *task)

@@ -5,6 +5,7 @@
 
 #include "replication/core/part.h"
 #include "replication/replication.h"
+#include "ring/members.h"
 
 #define RETRY_NS UINT64_C(100000000)
 
@@ -106,6 +107,12 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
         any = true;
     }
     return any;
+}
+
+bool repli_move_copies_fences(const struct ring_move *move)
+{
+    return move && move->from.count == 1 && move->lacking.count > 0 &&
+           ring_set_has(&move->to, move->from.members[0]);
 }
 
 void repli_fences_close(struct repl *repl)

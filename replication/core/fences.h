@@ -8,6 +8,8 @@
 
 #include "replication/core/core.h"
 
+struct ring_move;
+
 struct repli_fence {
     struct repl_fence range;
     bool is_new;      /* it was not in the previous list; meaningful during `on_fences` */
@@ -33,6 +35,9 @@ struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id);
 bool repli_table_has_fence(const struct repl *repl, struct base_uuid table_id);
 /* Returns whether the table has fences that are all expected to heal soon. Refreshes the list. */
 bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
+/* Returns whether the new replicas of a move (may be NULL) copy the source's blocked fences instead
+ * of waiting for them. That requires a single source that remains a replica. */
+bool repli_move_copies_fences(const struct ring_move *move);
 void repli_fences_close(struct repl *repl);
 
 #endif

@@ -354,7 +354,7 @@ struct repl_ports {
      * if the store never has any. */
     int (*list_fences)(void *ctx, struct repl_fence **out, size_t *count);
     /* Permits the store to salvage the table's pending fences (lsm_fences_salvage). */
-    void (*salvage)(void *ctx, struct base_uuid table_id);
+    void (*salvage)(void *ctx, struct base_uuid table_id, bool keep);
     /* The published snapshots changed, or a peer's liveness or where it serves clients, or our
      * stage did (may be NULL). */
     void (*changed)(void *ctx);

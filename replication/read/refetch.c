@@ -110,6 +110,7 @@ static void report_result(struct repl *repl, struct repli_timer *timer)
 static void finish(struct repli_refetch *r, int rc)
 {
     r->result.rc = rc;
+    r->result.segment_last = r->keys.last;
     schedule(r, 0, report_result);
 }
 

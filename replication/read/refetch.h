@@ -21,6 +21,7 @@ struct repli_refetch_result {
      * fenced although what is left of them has been merged. Otherwise they are restored. */
     bool has_advanced, is_lost;
     struct base_key_bound last;
+    struct base_key_bound segment_last; /* the end of the segment, whatever the outcome */
 };
 
 /* Refetches the first segment of `keys`, which is part of a fence. This node must be a member.

@@ -33,8 +33,26 @@ void repli_walk_close(struct repli_walk *walk)
 
 static void retry_fired(struct repl *repl, struct repli_timer *timer)
 {
+    struct repli_walk *walk = BASE_CONTAINER(timer, struct repli_walk, timer);
     (void)repl;
-    go_on(BASE_CONTAINER(timer, struct repli_walk, timer));
+    if (walk->paused)
+        walk->paused(walk, walk->failure);
+    else
+        go_on(walk);
+}
+
+void repli_walk_resume(struct repli_walk *walk)
+{
+    go_on(walk);
+}
+
+void repli_walk_skip(struct repli_walk *walk, int64_t upto)
+{
+    walk->retry_ns = 0;
+    walk->tries = 0;
+    walk->table_after = upto;
+    walk->in_table = upto < walk->upto;
+    go_on(walk);
 }
 
 void repli_walk_retry(struct repli_walk *walk, int rc, const char *text)
@@ -42,6 +60,7 @@ void repli_walk_retry(struct repli_walk *walk, int rc, const char *text)
     base_trace(walk->repl->ports.log, "all rows of %.*s: %s: %s", BASE_SLICE_ARG(walk->keyspace),
                base_err_words(rc), text);
     end_read(walk);
+    walk->failure = rc;
     /* A replica that is healing will succeed, or fail with another error, so that is no try. */
     walk->tries += rc != BASE_E_BUSY;
     if (rc != BASE_E_BUSY && walk->tries == TELL_TRIES && walk->tries_max == 0)

@@ -22,6 +22,9 @@ struct repli_walk {
     void (*page)(struct repli_walk *walk);
     /* OK: that was all. Else it has given up, and read.outcome says why. May close it. */
     void (*ended)(struct repli_walk *walk, int rc);
+    /* If set, it is called with the error when a retry is due, instead of that retry. The walk then
+     * waits for repli_walk_resume or repli_walk_skip. */
+    void (*paused)(struct repli_walk *walk, int rc);
     /* Between `prepare` and `ended`. */
     struct base_read cmd;
     struct repl_read read;
@@ -35,11 +38,16 @@ struct repli_walk {
     struct repli_timer timer;
     uint64_t retry_ns;
     unsigned tries;
+    int failure; /* of the last try */
 };
 void repli_walk_start(struct repli_walk *walk);
 void repli_walk_next(struct repli_walk *walk);
 /* The page could not be used, or what came after it: from there once more, after a while. */
 void repli_walk_retry(struct repli_walk *walk, int rc, const char *text);
+/* Continues a paused walk where it failed, or starts one that never began. */
+void repli_walk_resume(struct repli_walk *walk);
+/* Continues a paused walk after the token `upto` of the table in which it failed. */
+void repli_walk_skip(struct repli_walk *walk, int64_t upto);
 /* At any time, also of one that never began. */
 void repli_walk_close(struct repli_walk *walk);
 

@@ -7,8 +7,9 @@
  *              of the other node-local tables at once.
  *   released   The store syncs its commit log and clears the fence.
  *
- * Keys that every replica has lost are not released. The first run of other keys is cleared, and
- * what is left of the fence comes back as new fences.
+ * Keys that every replica has lost are not released, nor are segments whose replicas cannot be
+ * read. The first run of other keys is cleared, and what is left of the fence comes back as new
+ * fences. A blocked segment therefore holds up no other.
  *
  * Only the fence is durable. After a crash the range is refetched from its beginning. */
 #include <inttypes.h>
@@ -76,15 +77,17 @@ static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked,
 
 /* Pending fences. */
 
-enum supply { SUPPLY_AVAILABLE, SUPPLY_DOWN, SUPPLY_NONE };
+/* What other replicas can supply of the tokens that this node owns in a table's pending fences. */
+struct supply {
+    bool is_useful; /* a salvage lets some range heal, or lets its move finish */
+    bool has_down;  /* all other replicas of some range are down */
+    bool has_sole;  /* some range has no other replica */
+};
 
-/* Returns whether each token of the fence that this node owns has another replica, and a live one.
- */
-static enum supply find_supply(struct repl *repl, const struct ring_placement *placement,
-                               const struct repl_fence *fence)
+static void add_supply(struct repl *repl, const struct ring_placement *placement,
+                       const struct repl_fence *fence, struct supply *supply)
 {
     const int self = repli_self(repl);
-    enum supply supply = SUPPLY_AVAILABLE;
     for (const struct ring_range *range = ring_placement_find(placement, fence->first);; range++) {
         unsigned others = 0, alive = 0;
         for (uint16_t i = 0; i < range->read.count; i++) {
@@ -92,64 +95,80 @@ static enum supply find_supply(struct repl *repl, const struct ring_placement *p
             others += member != self;
             alive += member != self && repl_is_alive(repl, repl->ring->members[member].host_id);
         }
-        if (ring_set_has(&range->write, self) && others == 0)
-            return SUPPLY_NONE;
-        if (ring_set_has(&range->write, self) && alive == 0)
-            supply = SUPPLY_DOWN;
+        if (ring_set_has(&range->write, self)) {
+            supply->is_useful |= alive > 0 || repli_move_copies_fences(range->move);
+            supply->has_down |= others > 0 && alive == 0;
+            supply->has_sole |= others == 0;
+        }
         if (range->upto >= fence->last)
-            return supply;
+            return;
     }
 }
 
-/* The store salvages all of a table's pending fences together, so all must have a supply. */
-static enum supply find_table_supply(struct repl *repl, const struct base_table *table)
+/* The store salvages all of a table's pending fences together. */
+static struct supply find_supply(struct repl *repl, const struct base_table *table)
 {
     const struct ring_placement *placement =
         repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
-    enum supply worst = placement ? SUPPLY_AVAILABLE : SUPPLY_DOWN;
+    struct supply supply = {.has_down = !placement};
     for (size_t i = 0; placement && i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
-        if (!fence->is_pending || !base_uuid_equal(fence->table_id, table->id))
-            continue;
-        const enum supply supply = find_supply(repl, placement, fence);
-        worst = supply > worst ? supply : worst;
+        if (fence->is_pending && base_uuid_equal(fence->table_id, table->id))
+            add_supply(repl, placement, fence, &supply);
     }
-    return worst;
+    return supply;
 }
 
 static void request_salvage(struct repl *repl, struct repli_fence *fence,
                             const struct base_table *table)
 {
-    const enum supply supply = table ? find_table_supply(repl, table) : SUPPLY_AVAILABLE;
-    if (supply == SUPPLY_AVAILABLE)
-        repl->ports.salvage(repl->ports.ctx, fence->range.table_id);
-    defer(repl, fence, supply != SUPPLY_AVAILABLE, supply == SUPPLY_NONE,
-          supply == SUPPLY_NONE   ? "there is no other replica"
-          : supply == SUPPLY_DOWN ? "no other replica is alive"
-                                  : "the corrupt SSTable has not been rewritten yet");
+    const struct supply supply = table ? find_supply(repl, table) : (struct supply){0};
+    const bool is_partial = supply.has_down || supply.has_sole;
+    if (is_partial && !supply.is_useful) {
+        defer(repl, fence, true, supply.has_sole,
+              supply.has_sole ? "there is no other replica" : "no other replica is alive");
+        return;
+    }
+    repl->ports.salvage(repl->ports.ctx, fence->range.table_id, is_partial);
+    defer(repl, fence, false, false, "the corrupt SSTable has not been rewritten yet");
 }
 
 /* Salvaged fences. */
 
-/* Accounts for the keys from fence->next to result->last. */
-static void advance_fence(struct repl *repl, struct repli_fence *fence,
-                          const struct repli_refetch_result *result)
+static bool is_at_end(const struct repli_fence *fence, const struct base_key_bound *key)
 {
-    const bool is_at_end = base_key_bound_compare(&result->last, &fence->range.keys.last) == 0;
-    if (!result->is_lost) {
-        fence->failures = 0;
-        fence->is_blocked = false;
-        fence->is_released = is_at_end;
-        fence->next = base_key_bound_increment(&result->last);
-    } else if (base_key_bound_compare(&fence->clearing.first, &fence->next) < 0) {
+    return base_key_bound_compare(key, &fence->range.keys.last) == 0;
+}
+
+static void rewind_fence(struct repli_fence *fence)
+{
+    fence->clearing = fence->range.keys;
+    fence->next = fence->range.keys.first;
+    fence->is_released = false;
+}
+
+/* Records that the keys from fence->next to `last` are restored. */
+static void accept_keys(struct repli_fence *fence, const struct base_key_bound *last)
+{
+    fence->failures = 0;
+    fence->is_blocked = false;
+    fence->is_released = is_at_end(fence, last);
+    fence->next = base_key_bound_increment(last);
+}
+
+/* Records that the keys from fence->next to `last` stay fenced for now. */
+static void skip_keys(struct repl *repl, struct repli_fence *fence,
+                      const struct base_key_bound *last, bool needs_scrub, const char *cause)
+{
+    if (base_key_bound_compare(&fence->clearing.first, &fence->next) < 0) {
         fence->clearing.last = base_key_bound_decrement(&fence->next);
         fence->is_released = true;
-    } else if (!is_at_end) {
-        fence->next = fence->clearing.first = base_key_bound_increment(&result->last);
-    } else { /* Try again later: the operator may have restored or scrubbed another replica. */
-        fence->next = fence->clearing.first = fence->range.keys.first;
+    } else if (!is_at_end(fence, last)) {
+        fence->next = fence->clearing.first = base_key_bound_increment(last);
+    } else { /* Try again later: a replica may return, or be restored or scrubbed. */
+        rewind_fence(fence);
         repl->stats.refetch_failures++;
-        defer(repl, fence, true, true, "every replica has lost data there");
+        defer(repl, fence, true, needs_scrub, cause);
     }
 }
 
@@ -162,12 +181,19 @@ static void end_refetch(struct repl *repl, const struct repli_refetch_result *re
     schedule(repl);
     if (!fence)
         return;
-    if (result->has_advanced)
-        advance_fence(repl, fence, result);
-    repl->stats.refetch_failures += result->rc != BASE_OK;
-    if (result->rc != BASE_OK)
-        defer(repl, fence, result->needs_scrub || result->rc == BASE_E_UNAVAILABLE,
-              result->needs_scrub, result->err.text);
+    if (result->has_advanced && !result->is_lost)
+        accept_keys(fence, &result->last);
+    if (result->is_lost) {
+        skip_keys(repl, fence, &result->last, true, "every replica has lost data there");
+    } else if (result->rc == BASE_OK) {
+        return;
+    } else if (result->needs_scrub || result->rc == BASE_E_UNAVAILABLE ||
+               fence->failures + 1 >= FAILURES_UNTIL_BLOCKED) {
+        skip_keys(repl, fence, &result->segment_last, result->needs_scrub, result->err.text);
+    } else {
+        repl->stats.refetch_failures++;
+        defer(repl, fence, false, false, result->err.text);
+    }
 }
 
 static void start_refetch(struct repl *repl, struct repli_fence *fence)
@@ -203,6 +229,10 @@ static void end_clear(struct repl_store_op *op)
         base_logf(repl->ports.log, BASE_LOG_WARN, "an SSTable was corrupt: %s", consequence);
     repli_fences_refresh(repl);
     struct repli_fence *fence = repli_fence_find(repl, range->id);
+    if (fence && op->rc == BASE_E_LIMIT) { /* The fence cannot be split at present. */
+        rewind_fence(fence);
+        fence->failures = FAILURES_UNTIL_BLOCKED;
+    }
     if (fence)
         defer(repl, fence, false, false, op->err.text);
     schedule(repl);
@@ -279,6 +309,15 @@ static void retry_all(struct repl *repl)
     heal_on_fences(repl);
 }
 
+/* A new replica copies a fence once reads fail with CORRUPT. A pending fence is not reported as
+ * blocked until request_salvage has seen that move, and has had the file set aside. */
+static void heal_on_epoch(struct repl *repl)
+{
+    for (size_t i = 0; i < repl->fence_count; i++)
+        repl->fences[i].is_blocked &= !repl->fences[i].range.is_pending;
+    retry_all(repl);
+}
+
 static void heal_on_alive(struct repl *repl, struct base_uuid host_id)
 {
     (void)host_id;
@@ -306,7 +345,7 @@ static void heal_close(struct repl *repl)
 const struct repli_part repli_heal_part = {
     .open = heal_open,
     .close = heal_close,
-    .on_epoch = retry_all,
+    .on_epoch = heal_on_epoch,
     .on_alive = heal_on_alive,
     .on_fences = heal_on_fences,
     .report_degraded = heal_report_degraded,

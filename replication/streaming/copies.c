@@ -14,7 +14,8 @@
  *     void what we have (ring_is_void), those of the keyspace.
  *  2. READY names only ranges whose last row is on the disk, and lands in the very next entry, or
  *     not at all.
- *  3. A copy that is closed while something of it is under way is freed when that ends. */
+ *  3. A copy that is closed while something of it is under way is freed when that ends.
+ *  4. Tokens whose rows were not copied are durably fenced here before READY names them. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/streaming/streaming_private.h"
@@ -47,6 +48,8 @@ struct repli_copy {
     bool alone;                      /* what `source` has is all that is read */
     bool warned;                     /* the log has named the keyspace's dead departing replicas */
     struct base_uuid source;
+    uint64_t paused_ns;      /* when it last gave up its turn; 0: never */
+    struct repl_fence fence; /* that `op` raises */
     struct repli_walk walk;
     struct repl_store_op op;
     struct base_buf group;
@@ -294,6 +297,62 @@ static void prepare(struct repli_walk *walk)
                    walk->read.source = repl->ring->members[source].host_id);
 }
 
+/* Failures. */
+
+static void end_fencing(struct repl_store_op *op)
+{
+    struct repli_copy *copy = op->ctx;
+    struct repli_walk *walk = &copy->walk;
+    if (copy->closed) {
+        copy_free(copy);
+    } else if (op->rc != BASE_OK) {
+        copy_retry(copy, op->rc, op->err.text);
+    } else {
+        copy->state = READS;
+        if (find_move(walk->repl->ring, walk->keyspace, walk->after, walk->upto,
+                      (uint16_t)repli_self(walk->repl))) /* as in copy_written */
+            repli_walk_skip(walk, copy->fence.last);
+    }
+}
+
+/* If the only source has lost data that it cannot refetch, fences the rest of the range here too,
+ * so that the move can finish. Healing then fetches what the source can still read (decision 47).
+ * Returns false if the copy has to wait for the source instead. */
+static bool copy_fence(struct repli_copy *copy)
+{
+    const struct repli_walk *walk = &copy->walk;
+    struct repl *repl = walk->repl;
+    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, walk->keyspace);
+    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    if (!placement || !walk->in_table || !repl_has(repl, REPL_FEATURE_FENCES))
+        return false;
+    const struct ring_range *range = ring_placement_find(placement, walk->table_after + 1);
+    if (!repli_move_copies_fences(range->move))
+        return false;
+    copy->fence = (struct repl_fence){.table_id = walk->table_id,
+                                      .first = walk->table_after + 1,
+                                      .last = range->upto < walk->upto ? range->upto : walk->upto};
+    copy->state = WRITES;
+    copy->op = (struct repl_store_op){
+        .kind = REPL_STORE_RAISE_FENCE, .done = end_fencing, .fence = &copy->fence, .ctx = copy};
+    if (repli_store_submit(repl, &copy->op) == REPL_DONE)
+        end_fencing(&copy->op);
+    return true;
+}
+
+/* A copy that has failed queues again, so that blocked ranges do not starve the others. */
+static void handle_failure(struct repli_walk *walk, int rc)
+{
+    struct repli_copy *copy = BASE_CONTAINER(walk, struct repli_copy, walk);
+    if (rc == BASE_E_CORRUPT && copy_fence(copy))
+        return;
+    copy->state = WAITS;
+    copy->by_rows = true;
+    copy->paused_ns = repli_now(walk->repl);
+    walk->repl->streaming->active--;
+    begin_more(walk->repl);
+}
+
 /* Whole blocks. */
 
 static void delivered(struct repl *repl, struct repli_delivery *delivery, int rc)
@@ -358,17 +417,26 @@ static bool deliver(struct repl *repl, struct repli_copy *first)
 
 /* All of them. */
 
+/* Returns the waiting copy whose turn it is, or NULL. */
+static struct repli_copy *find_next(const struct repli_streaming *part)
+{
+    struct repli_copy *next = NULL;
+    for (struct repli_copy *copy = part->copies; copy; copy = copy->next)
+        if (copy->state == WAITS && (!next || copy->paused_ns < next->paused_ns))
+            next = copy;
+    return next;
+}
+
 static void begin_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *part = repl->streaming;
     (void)timer;
-    for (struct repli_copy *copy = part->copies; copy && part->active < ACTIVE_MAX;
-         copy = copy->next) {
-        if (copy->state != WAITS || deliver(repl, copy))
+    for (struct repli_copy *copy; part->active < ACTIVE_MAX && (copy = find_next(part));) {
+        if (deliver(repl, copy))
             continue;
         copy->state = READS;
         part->active++;
-        repli_walk_start(&copy->walk);
+        repli_walk_resume(&copy->walk);
     }
 }
 
@@ -395,6 +463,7 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
         .prepare = prepare,
         .page = take,
         .ended = walk_ended,
+        .paused = handle_failure,
     };
     base_buf_init(&copy->group, GROUP_MAX);
     return copy;

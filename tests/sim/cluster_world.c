@@ -328,10 +328,10 @@ static int list_fences(void *ctx, struct repl_fence **out, size_t *count)
     return nodei_list_fences(((struct cluster_node *)ctx)->store, out, count);
 }
 
-static void salvage_table(void *ctx, struct base_uuid table_id)
+static void salvage_table(void *ctx, struct base_uuid table_id, bool keep)
 {
     struct cluster_node *node = ctx;
-    lsm_fences_salvage(node->store, table_id);
+    lsm_fences_salvage(node->store, table_id, keep);
     cluster_work_post(node);
 }
 

@@ -310,7 +310,7 @@ static void op_corrupt(struct run *run)
     WORLD_OK(w, lsm_verify(w->store, t->desc.id, NULL, &report, &w->err));
     if (rng_chance(&w->rng, 50))
         WORLD_OK(w, lsm_compact(w->store, t->handle, NULL, &w->err));
-    lsm_fences_salvage(w->store, t->desc.id);
+    lsm_fences_salvage(w->store, t->desc.id, false);
     WORLD_OK(w, lsm_quiesce(w->store, &w->err));
     for (; lsm_fences_list(w->store, &fence, 1); run->fences++) {
         struct lsm_tokens tokens = {fence.first - 1, fence.last};

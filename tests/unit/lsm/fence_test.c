@@ -188,7 +188,7 @@ START_TEST(healing_clears_only_the_loss_it_knew)
     build_store(BASE_COMPRESS_LZ4);
     flip(DATA, 50);
     check_scan_is_fenced();
-    lsm_fences_salvage(w.s.store, STORE_T1);
+    lsm_fences_salvage(w.s.store, STORE_T1, false);
     settle();
     store_tables_die(&w, true);
     store_tables_open(&w);
@@ -242,7 +242,7 @@ static struct lsm_fence lose_wide_blocks(bool is_deleted, uint64_t offset, uint6
         ck_assert(sim_fs_flip(w.s.fs, path, offset + i, 3));
     store_tables_open(&w);
     OK(lsm_verify(w.s.store, STORE_T1, NULL, &(struct lsm_verify_report){0}, &w.s.err));
-    lsm_fences_salvage(w.s.store, STORE_T1);
+    lsm_fences_salvage(w.s.store, STORE_T1, false);
     settle();
     reopen();
     const struct lsm_fence fence = get_fence();
@@ -359,7 +359,7 @@ START_TEST(discard_does_not_wait_for_healing)
     build_store(BASE_COMPRESS_LZ4);
     flip(DATA, 50);
     check_scan_is_fenced();
-    lsm_fences_salvage(w.s.store, STORE_T1);
+    lsm_fences_salvage(w.s.store, STORE_T1, false);
     settle();
     OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
     OK(scan(true, &left));
@@ -368,7 +368,7 @@ START_TEST(discard_does_not_wait_for_healing)
 }
 END_TEST
 
-START_TEST(missing_file_is_skipped_by_set_aside_and_blocks_discard)
+START_TEST(missing_file_is_skipped_by_set_aside_and_discard)
 {
     static const struct lsm_tokens all = {INT64_MIN, INT64_MAX};
     bool linked;
@@ -378,10 +378,30 @@ START_TEST(missing_file_is_skipped_by_set_aside_and_blocks_discard)
     reopen();
     OK(lsm_table_set_aside(w.table, &all, 1, &linked, &w.s.err));
     ck_assert(linked);
-    ck_assert_int_eq(lsm_table_discard(w.table, &all, 1, &w.s.err), BASE_E_BUSY);
-    ck_assert_msg(strstr(w.s.err.text, "scrub"), "%s", w.s.err.text);
-    scrub();
     OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
+    ck_assert_uint_eq(get_fence().sstable_id, 0);
+    finish();
+}
+END_TEST
+
+/* The corrupt block is known beforehand or not, and lies inside or outside the discarded range. */
+START_TEST(discard_sets_a_corrupt_file_aside)
+{
+    static const struct lsm_tokens upper = {0, INT64_MAX};
+    size_t left;
+    build_store(BASE_COMPRESS_LZ4);
+    const size_t size = sim_fs_bytes(w.s.fs, path).len;
+    flip(DATA, _i % 2 ? 25 : 75);
+    if (_i / 2)
+        check_scan_is_fenced();
+    OK(lsm_table_discard(w.table, &upper, 1, &w.s.err));
+    reopen();
+    OK(scan(true, &left));
+    ck_assert(left > ROWS * 2 / 5 && left < ROWS * 3 / 5);
+    ck_assert_uint_eq(get_fence().sstable_id, 0);
+    path[0] = 0;
+    sim_fs_walk(w.s.fs, note_path, LSM_SET_ASIDE_DIR);
+    ck_assert(path[0] && sim_fs_bytes(w.s.fs, path).len == size);
     finish();
 }
 END_TEST
@@ -520,7 +540,7 @@ START_TEST(crash_during_salvage_keeps_the_fence)
         flip(DATA, 50);
         check_scan_is_fenced();
         sim_fs_cut_power(w.s.fs, SIM_FS_CHANGING, k);
-        lsm_fences_salvage(w.s.store, STORE_T1);
+        lsm_fences_salvage(w.s.store, STORE_T1, false);
         (void)!lsm_quiesce(w.s.store, NULL);
         was_cut = sim_fs_is_off(w.s.fs);
         store_tables_die(&w, true);
@@ -578,7 +598,8 @@ int main(void)
     tcase_add_test(tcase, missing_file_fences_its_bounds);
     tcase_add_test(tcase, io_error_fences_until_the_block_is_readable);
     tcase_add_test(tcase, discard_does_not_wait_for_healing);
-    tcase_add_test(tcase, missing_file_is_skipped_by_set_aside_and_blocks_discard);
+    tcase_add_loop_test(tcase, discard_sets_a_corrupt_file_aside, 0, 4);
+    tcase_add_test(tcase, missing_file_is_skipped_by_set_aside_and_discard);
     tcase_add_test(tcase, clean_close_removes_cleared_fences_from_the_manifest);
     tcase_add_test(tcase, export_finds_corruption_and_is_refused);
     tcase_add_test(tcase, fenced_tombstones_are_not_purged);

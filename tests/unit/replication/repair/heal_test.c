@@ -270,6 +270,82 @@ START_TEST(missing_file_heals_from_corrupt_replicas)
 }
 END_TEST
 
+static void change_member(size_t coordinator, enum ring_change_kind kind, size_t node)
+{
+    struct base_buf topology;
+    const struct ring_change change = {.kind = kind, .host_id = w.nodes[node].host_id};
+    base_buf_init(&topology, 1000);
+    ck_assert_int_eq(ring_change_encode(&change, &topology), BASE_OK);
+    wt_change(coordinator, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
+                                                 .topology = base_buf_view(&topology)});
+    base_buf_fini(&topology);
+}
+
+/* Node 2 loses its file while node 1 is dead. Node 1 is then removed. */
+START_TEST(dead_node_blocks_only_its_own_ranges)
+{
+    const unsigned rf = _i ? 3 : 2;
+    bool on_dead[ROWS] = {0}, on_corrupt[ROWS] = {0};
+    struct wt_look look;
+    start((struct wt_options){.nodes = rf + 1, .rf = rf});
+    put_rows(0, value, BASE_CL_ALL);
+    for (int k = 0; k < ROWS; k++) {
+        size_t owners[3];
+        for (size_t i = wt_owners(0, k, owners); i-- > 0;) {
+            on_dead[k] |= owners[i] == 1;
+            on_corrupt[k] |= owners[i] == 2;
+        }
+    }
+    stop(1);
+    remove_sstable(2);
+    ck_assert(!heals());
+    for (int k = 0; k < ROWS; k++)
+        ck_assert(on_dead[k] || wt_look(0, k, BASE_CL_ALL)[0] == 'v');
+
+    change_member(0, RING_CHANGE_REMOVE, 1);
+    ck_assert(heals() == (rf == 3));
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert(ring_is_still(repl_ring(w.nodes[0].repl)));
+    for (int k = 0; k < ROWS; k++) {
+        const bool is_lost = rf == 2 && on_dead[k] && on_corrupt[k];
+        read_partition(&look, 0, k, k % 2 ? BASE_CL_ONE : BASE_CL_ALL);
+        ck_assert_int_eq(look.rc, is_lost ? BASE_E_CORRUPT : BASE_OK);
+        ck_assert(is_lost ? strstr(look.read.outcome.err.text, "scrub") != NULL
+                          : look.value[0] == 'v');
+    }
+    struct base_err err;
+    ck_ok(lsm_scrub(w.nodes[2].store, wt_table->id, NULL, &(struct lsm_verify_report){0},
+                    ignore_loss, NULL, &err),
+          err);
+    ck_assert(heals());
+    wt_end();
+}
+END_TEST
+
+static void use_many_tokens(struct cluster_options *o)
+{
+    tune(o);
+    o->config.num_tokens = 64;
+}
+
+/* The leaving node has fenced more ranges than another node copies at once. */
+START_TEST(blocked_copies_do_not_starve_the_others)
+{
+    struct base_err err;
+    wt_init(&(struct wt_options){.nodes = 2, .rf = 1, .tune = use_many_tokens});
+    wt_start_all();
+    is_wide = false;
+    put_rows(0, "v", BASE_CL_ALL);
+    const int before = count_rows(0);
+    ck_ok(lsm_fence_raise(w.nodes[1].store, wt_table->id, INT64_MIN + 1, INT64_MAX / 2, &err), err);
+    wt_begin_leave(1);
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_int_gt(count_rows(0), before + ROWS / 20);
+    ck_assert(!ring_is_still(repl_ring(w.nodes[0].repl)));
+    wt_end();
+}
+END_TEST
+
 static bool has_fetched(struct cluster_world *world, void *ctx)
 {
     (void)world;
@@ -602,17 +678,6 @@ START_TEST(abstaining_majority_hears_the_intact_replica)
 }
 END_TEST
 
-static void begin_leave(size_t coordinator, size_t node)
-{
-    struct base_buf topology;
-    const struct ring_change change = {.kind = RING_CHANGE_LEAVE, .host_id = w.nodes[node].host_id};
-    base_buf_init(&topology, 1000);
-    ck_assert_int_eq(ring_change_encode(&change, &topology), BASE_OK);
-    wt_change(coordinator, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                                 .topology = base_buf_view(&topology)});
-    base_buf_fini(&topology);
-}
-
 /* A replica forgets a chosen value and leaves, while the other one that has accepted it is down. */
 START_TEST(range_is_not_handed_over_with_lost_state)
 {
@@ -627,7 +692,7 @@ START_TEST(range_is_not_handed_over_with_lost_state)
     lose_paxos_state(owners[0]);
     wt_start(owners[0]);
     restart(owners[2]);
-    begin_leave(owners[2], owners[0]);
+    change_member(owners[2], RING_CHANGE_LEAVE, owners[0]);
     cluster_run(&w, 60 * CLUSTER_S);
     read_partition(&look, owners[2], 7, BASE_CL_SERIAL);
     ck_assert_int_ne(look.rc, BASE_OK);
@@ -649,6 +714,8 @@ int main(void)
     tcase_add_loop_test(tcase, data_that_no_replica_has_stays_fenced, 0, 2);
     tcase_add_loop_test(tcase, only_the_common_loss_stays_fenced, 0, 4);
     tcase_add_loop_test(tcase, missing_file_heals_from_corrupt_replicas, 0, 2);
+    tcase_add_loop_test(tcase, dead_node_blocks_only_its_own_ranges, 0, 2);
+    tcase_add_test(tcase, blocked_copies_do_not_starve_the_others);
     tcase_add_test(tcase, source_loses_more_during_the_refetch);
     tcase_add_test(tcase, deleted_rows_do_not_return);
     tcase_add_test(tcase, readable_rows_are_kept);
