@@ -56,6 +56,7 @@ libreplication_la_SOURCES = \
 	replication/paxos/answers.c \
 	replication/paxos/chosen.c \
 	replication/paxos/done.c \
+	replication/paxos/handover.c \
 	replication/paxos/instance.c \
 	replication/paxos/line.c \
 	replication/paxos/memory.c \

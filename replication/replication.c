@@ -123,6 +123,7 @@ static const struct verb {
     [REPL_VERB_BATCH_DONE] = {&repli_batchlog_part, true},
     [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_part, true},
     [REPL_VERB_PAXOS_ACCEPT] = {&repli_paxos_part, true},
+    [REPL_VERB_PAXOS_RECORDS] = {&repli_paxos_part, true},
     [REPL_VERB_PAXOS_STATUS] = {&repli_paxos_part, false},
     [REPL_VERB_PAXOS_DONE] = {&repli_paxos_part, false},
 };

@@ -174,6 +174,10 @@ struct repli_decisions {
     void (*written)(struct repl *repl, struct base_slice group);
     /* Drops every accepted proposal without applying it. Call it again until it returns true. */
     bool (*drop_accepted)(struct repl *repl);
+    /* Appends to `group` the mutations that store those `records` of a PAXOS_RECORDS reply that
+     * belong to the keyspace, and sets *count to their number. Returns CORRUPT, NOMEM or LIMIT. */
+    int (*decode_records)(const struct repl *repl, struct base_slice keyspace,
+                          struct base_slice records, struct base_buf *group, size_t *count);
     /* A client's write with conditions that several replicas decide. */
     void (*start)(struct repl *repl, struct repl_write *write);
 };

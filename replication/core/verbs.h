@@ -52,6 +52,7 @@ enum repl_verb {
     REPL_VERB_PAXOS_PREPARE = 60, /* ballot, conditions, mutation → promise, what is there */
     REPL_VERB_PAXOS_ACCEPT = 61,  /* ballot, mutation → kept, or refused */
     REPL_VERB_PAXOS_DONE = 62,    /* one-way: rounds are over */
+    REPL_VERB_PAXOS_RECORDS = 63, /* token range → a page of the records of completed rounds */
     REPL_VERB_PAXOS_STATUS = 82, /* empty → abstains u8, highest ballot, age of the oldest value */
     /* replication/read/refetch.c */
     REPL_VERB_FENCES =

@@ -108,10 +108,12 @@ struct ending {
     struct repl_store_op store_op;
     struct repl *repl;
     struct base_buf group, late; /* late: entries whose mutations are in the group */
+    bool is_older;               /* it counts in older_endings */
 };
 
 static void ending_free(struct ending *ending)
 {
+    ending->repl->paxos->older_endings -= ending->is_older;
     base_buf_fini(&ending->group);
     base_buf_fini(&ending->late);
     free(ending);
@@ -175,6 +177,10 @@ static int end_round(struct repl *repl, struct ending *ending, const struct base
     if (written && i->accepted && i->accepted < ballot && !i->written)
         repli_instance_turn_away(repl, i);
     if (end != END_RELEASED && i->accepted && i->accepted <= ballot) {
+        if (!ending->is_older && repli_instance_is_older(repl, i)) {
+            ending->is_older = true;
+            repl->paxos->older_endings++;
+        }
         base_shared_release(i->value);
         i->value = NULL;
         i->value_bytes = (struct base_slice){0};

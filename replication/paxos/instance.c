@@ -7,6 +7,7 @@
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
+#include "ring/members.h"
 
 #define INSTANCES_MAX 65536u
 
@@ -99,6 +100,11 @@ bool repli_instance_is_ours(struct repl *repl, const struct repli_instance *i)
                                base_token_get(i->pkey));
 }
 
+bool repli_instance_is_older(const struct repl *repl, const struct repli_instance *i)
+{
+    return i->accepted && (i->epoch < repl->ring->fence || i->opened_ns == 0);
+}
+
 /* Who waits until it is known what the partition has. */
 void repli_instance_wake(struct repl *repl, struct repli_instance *i)
 {
@@ -158,14 +164,15 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
         bytes = base_buf_view(&copy);
         own = base_buf_share(&copy);
     }
-    if (!i->accepted || !base_slice_equal(i->value_bytes, bytes))
+    if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
         i->opened_ns = repli_now(repl);
+        i->epoch = repl_epoch(repl);
+    }
     const bool again = i->written && base_slice_equal(i->value_bytes, bytes);
     base_shared_release(i->value);
     i->value = own;
     i->value_bytes = bytes;
     i->mutation_len = value->mutation.len;
-    i->epoch = repl_epoch(repl);
     i->accepted = ballot;
     if (i->promised < ballot)
         i->promised = ballot;

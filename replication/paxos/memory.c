@@ -73,18 +73,22 @@ int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_
     return put_deletion(out, pkey, base_slice(ckey, sizeof ckey), ballot, now_s);
 }
 
-int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
-                         struct base_slice pkey, uint64_t ballot, int64_t now_s)
+int repli_paxos_put_record(struct base_buf *out, const struct base_uuid *table_id,
+                           struct base_slice pkey, uint64_t ballot)
 {
     uint8_t ckey[CKEY_LEN], value[8];
     put_ckey(ckey, table_id);
     base_put_le64(value, ballot);
-    int rc = put_deletion(out, pkey, base_slice(ckey, sizeof ckey), ballot, now_s);
-    if (rc == BASE_OK)
-        rc = repli_internal_row_put(out, repl_paxos_done_table_id, pkey,
-                                    base_slice(ckey, sizeof ckey), (int64_t)ballot, DONE_TTL_S,
-                                    base_slice(value, sizeof value));
-    return rc;
+    return repli_internal_row_put(out, repl_paxos_done_table_id, pkey,
+                                  base_slice(ckey, sizeof ckey), (int64_t)ballot, DONE_TTL_S,
+                                  base_slice(value, sizeof value));
+}
+
+int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
+                         struct base_slice pkey, uint64_t ballot, int64_t now_s)
+{
+    const int rc = repli_paxos_put_dropped(out, table_id, pkey, ballot, now_s);
+    return rc == BASE_OK ? repli_paxos_put_record(out, table_id, pkey, ballot) : rc;
 }
 
 /* Its row is of no table and of no user's partition. */
@@ -163,6 +167,19 @@ static int add_found(struct base_buf *found, const struct base_item *item, struc
     return rc == BASE_OK ? base_buf_put_bytes(found, value) : rc;
 }
 
+int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey, int64_t now_s,
+                             struct base_buf *out, struct base_err *err)
+{
+    struct base_item item;
+    int rc;
+    do {
+        rc = source->ops->next(source, &item, err);
+        if (rc == BASE_OK)
+            rc = add_found(out, &item, pkey, now_s);
+    } while (rc == BASE_OK && item.kind != BASE_ITEM_END);
+    return rc;
+}
+
 /* Runs where it may block, on the operation's own memory. */
 static int collect(struct repl_store_op *store_op, struct base_source *source, struct base_err *err)
 {
@@ -172,14 +189,9 @@ static int collect(struct repl_store_op *store_op, struct base_source *source, s
         int rc = source->ops->partition(source, &partition, err);
         if (rc != BASE_OK || partition.pkey.len == 0)
             return rc;
-        struct base_item item;
-        do {
-            rc = source->ops->next(source, &item, err);
-            if (rc == BASE_OK)
-                rc = add_found(&load->found, &item, partition.pkey, load->cmd.now_s);
-            if (rc != BASE_OK)
-                return rc;
-        } while (item.kind != BASE_ITEM_END);
+        rc = repli_paxos_collect_rows(source, partition.pkey, load->cmd.now_s, &load->found, err);
+        if (rc != BASE_OK)
+            return rc;
     }
 }
 

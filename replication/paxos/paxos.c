@@ -65,6 +65,7 @@ static bool drop_accepted(struct repl *repl)
 }
 
 static const struct repli_decisions decisions = {
+    .decode_records = repli_paxos_decode_records,
     .drop_accepted = drop_accepted,
     .is_older_open = is_older_open,
     .read_waits = read_waits,
@@ -77,6 +78,10 @@ static void handle(struct repl *repl, struct repl_inbound *in)
 {
     if (in->message.verb == REPL_VERB_PAXOS_STATUS) {
         repli_paxos_handle_status(repl, in);
+        return;
+    }
+    if (in->message.verb == REPL_VERB_PAXOS_RECORDS) {
+        repli_paxos_handle_records(repl, in);
         return;
     }
     if (in->message.verb != REPL_VERB_PAXOS_DONE) {

@@ -43,6 +43,7 @@ struct repli_value {
     struct base_uuid table_id;
     struct base_slice pkey;
     bool changes;
+    bool is_local;                 /* it was proposed at LOCAL_SERIAL */
     struct base_slice transaction; /* empty: of none. Then the rest is nothing */
     struct base_uuid id;           /* the transaction's */
     bool is_void;                  /* the transaction is not to be: nothing of it is written */
@@ -50,8 +51,11 @@ struct repli_value {
     size_t partition_count;
 };
 /* The value of a lightweight transaction ends with the ballot under which it was first proposed.
- * Only one proposer gets a majority for a ballot, so this tells equal mutations apart. */
+ * Only one proposer gets a majority for a ballot, so this tells equal mutations apart. The top bit
+ * is set if the value was proposed at LOCAL_SERIAL. Only acceptors in the proposer's data centre
+ * hold such a value, and a majority of that data centre completes it. */
 #define REPLI_PROPOSAL_ID_LEN 8u
+#define REPLI_PROPOSAL_ID_LOCAL (UINT64_C(1) << 63)
 /* Checks everything. Borrows. */
 bool repli_value_get(struct base_slice bytes, struct repli_value *out);
 bool repli_value_partition(struct base_reader *in, struct base_transaction_partition *out);
@@ -72,7 +76,7 @@ struct repli_instance {
     struct base_shared *value; /* … and what it would write */
     struct base_slice value_bytes;
     size_t mutation_len;          /* of the value; an id or a transaction may follow */
-    uint64_t epoch;               /* when it was accepted */
+    uint64_t epoch;               /* when this value was first accepted */
     uint64_t opened_ns;           /* when this value was first accepted; 0: before the start */
     uint64_t done, done_until_ns; /* the last one that a majority has, told for a moment more */
     bool written;                 /* the store has it, or there is nothing to write */
@@ -117,6 +121,7 @@ struct repli_paxos {
     /* done.c */
     struct repli_paxos_told *told;
     struct repli_timer tell;
+    size_t older_endings; /* pending writes that record a round of earlier owners as done */
 };
 
 /* The acceptor. */
@@ -193,6 +198,8 @@ static inline bool repli_instance_is_part(const struct repli_instance *instance)
 {
     return instance->mutation_len + REPLI_PROPOSAL_ID_LEN < instance->value_bytes.len;
 }
+/* Returns whether it holds a value that may have been accepted before the owners last changed. */
+bool repli_instance_is_older(const struct repl *repl, const struct repli_instance *instance);
 /* Wake up for the next thing that is due, if nobody says anything until then. */
 void repli_instance_arm(struct repl *repl, struct repli_instance *instance);
 void repli_instance_due(struct repl *repl, struct repli_timer *timer); /* acceptor.c */
@@ -224,6 +231,9 @@ BASE_MUST int repli_paxos_put_accepted(struct base_buf *out, const struct base_u
                                        struct base_slice mutation);
 BASE_MUST int repli_paxos_put_done(struct base_buf *out, const struct base_uuid *table_id,
                                    struct base_slice pkey, uint64_t ballot, int64_t now_s);
+/* Appends one mutation that records the round as done and leaves the accepted value alone. */
+BASE_MUST int repli_paxos_put_record(struct base_buf *out, const struct base_uuid *table_id,
+                                     struct base_slice pkey, uint64_t ballot);
 /* Appends one mutation that deletes the accepted value without recording its round as done. */
 BASE_MUST int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
                                       struct base_slice pkey, uint64_t ballot, int64_t now_s);
@@ -233,7 +243,19 @@ BASE_MUST int repli_paxos_done_read(struct base_arena *arena, const struct base_
                                     struct base_slice pkey, int64_t now_s, struct base_read *cmd);
 BASE_MUST int repli_paxos_done_get(struct base_source *source, int64_t now_s, uint64_t *ballot,
                                    struct base_err *err);
+/* Appends the live rows of the source's current partition, `pkey`, of either Paxos table. Each is
+ * the user's table id, `pkey` as bytes, and the row's value as bytes. */
+BASE_MUST int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey,
+                                       int64_t now_s, struct base_buf *out, struct base_err *err);
 void repli_paxos_load(struct repl *repl);
+
+/* Records of completed rounds for new replicas (handover.c). */
+
+void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in);
+/* See repli_decisions.decode_records. */
+BASE_MUST int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspace,
+                                         struct base_slice records, struct base_buf *group,
+                                         size_t *count);
 
 /* Recovery from lost state (recovery.c). */
 
@@ -318,8 +340,8 @@ void repli_poll_next_ballot(struct repl *repl, struct repli_poll *poll);
 BASE_MUST int repli_poll_prepare(struct repl *repl, struct repli_poll *poll,
                                  struct base_arena *arena, unsigned flags, struct base_slice wanted,
                                  struct base_slice mutation);
-BASE_MUST int repli_poll_accept(struct repl *repl, struct repli_poll *poll, struct base_slice value,
-                                bool widely);
+BASE_MUST int repli_poll_accept(struct repl *repl, struct repli_poll *poll,
+                                struct base_slice value);
 unsigned repli_poll_count(const struct repli_poll *poll, enum repli_vote_state state);
 typedef bool repli_vote_counts(const struct repli_vote *vote);
 repli_vote_counts repli_vote_agreed, repli_vote_shown, repli_vote_may_agree, repli_vote_written;

@@ -261,13 +261,12 @@ const struct repli_vote *repli_poll_find(struct repli_poll *r, uint64_t *done)
 
 /* Asking. */
 
-/* `widely`: those who do not decide, too: the client's level counts them. */
 static bool is_asked(const struct repl *repl, const struct repli_poll *r,
-                     const struct repli_vote *vote, bool widely)
+                     const struct repli_vote *vote)
 {
     const struct ring_member *member = &r->placement->state->members[vote->member];
     return (repli_is_self(repl, vote->host_id) || repl_is_alive(repl, vote->host_id)) &&
-           (!r->serial.local_only || widely || base_slice_equal(member->dc, repl->config.dc));
+           (!r->serial.local_only || base_slice_equal(member->dc, repl->config.dc));
 }
 
 static void take_answer(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
@@ -303,7 +302,7 @@ static void peer_answered(struct repl *repl, struct repli_call *call, int rc,
 }
 
 static void ask(struct repl *repl, struct repli_poll *r, enum repl_verb verb,
-                struct base_slice body, struct base_shared *shared, bool widely)
+                struct base_slice body, struct base_shared *shared)
 {
     const uint64_t now = repli_now(repl), left = r->deadline_ns > now ? r->deadline_ns - now : 1;
     struct repli_vote *self = NULL;
@@ -311,7 +310,7 @@ static void ask(struct repl *repl, struct repli_poll *r, enum repl_verb verb,
     repli_poll_stop(repl, r);
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
-        vote->state = is_asked(repl, r, vote, widely) ? REPLI_VOTE_ASKED : REPLI_VOTE_UNASKED;
+        vote->state = is_asked(repl, r, vote) ? REPLI_VOTE_ASKED : REPLI_VOTE_UNASKED;
         if (vote->state == REPLI_VOTE_ASKED && repli_is_self(repl, vote->host_id)) {
             self = vote;
         } else if (vote->state == REPLI_VOTE_ASKED) {
@@ -349,11 +348,11 @@ int repli_poll_prepare(struct repl *repl, struct repli_poll *r, struct base_aren
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&body, mutation);
     if (rc == BASE_OK)
-        ask(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL, false);
+        ask(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
     return rc;
 }
 
-int repli_poll_accept(struct repl *repl, struct repli_poll *r, struct base_slice value, bool widely)
+int repli_poll_accept(struct repl *repl, struct repli_poll *r, struct base_slice value)
 {
     struct base_buf body;
     base_buf_init_shared(&body, SIZE_MAX / 2);
@@ -370,6 +369,6 @@ int repli_poll_accept(struct repl *repl, struct repli_poll *r, struct base_slice
     base_shared_release(r->value);
     r->value = base_buf_share(&body);
     r->value_bytes = base_slice(bytes.data + REPLI_BALLOT_LEN, bytes.len - REPLI_BALLOT_LEN);
-    ask(repl, r, REPL_VERB_PAXOS_ACCEPT, bytes, r->value, widely);
+    ask(repl, r, REPL_VERB_PAXOS_ACCEPT, bytes, r->value);
     return BASE_OK;
 }

@@ -28,6 +28,7 @@
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
 #include "base/row/overwrite/overwrite.h"
+#include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/read/page.h"
 #include "replication/replication.h"
@@ -173,6 +174,31 @@ static void on_again(struct repl *repl, struct repli_timer *timer)
 
 /* Rounds. */
 
+static bool has_local_replica(const struct repl *repl, const struct ring_set *set)
+{
+    for (uint16_t i = 0; i < set->count; i++)
+        if (base_slice_equal(repl->ring->members[set->members[i]].dc, repl->config.dc))
+            return true;
+    return false;
+}
+
+/* Returns whether this node's acceptor holds a value that was proposed at LOCAL_SERIAL. A global
+ * majority need not intersect the local one that chose or superseded it, so it must not complete
+ * the value, unless the range is leaving the data centre. */
+static bool holds_local_value(struct repl *repl, const struct repli_poll *poll)
+{
+    const struct repli_instance *i = repli_instance_find(repl, &poll->table_id, poll->pkey);
+    const struct base_table *table = base_schema_table_by_id(repl->schema, poll->table_id);
+    struct repli_value value;
+    if (!table || !i || !i->accepted || !repli_value_get(i->value_bytes, &value) || !value.is_local)
+        return false;
+    const struct ring_placement *placement =
+        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+    const struct ring_move *move =
+        placement ? ring_placement_find(placement, base_token_get(i->pkey))->move : NULL;
+    return !move || has_local_replica(repl, &move->to);
+}
+
 /* Table, owners and levels, of the snapshot at hand. */
 static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome *outcome)
 {
@@ -188,8 +214,8 @@ static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome
     const int level = !p->write || p->write->what.consistency == BASE_CL_ANY
                           ? BASE_CL_ONE
                           : p->write->what.consistency;
-    int rc = repli_poll_plan(repl, &p->poll, &p->arena, level,
-                             p->write && p->write->what.local_serial, outcome);
+    const bool local = p->write ? p->write->what.local_serial : holds_local_value(repl, &p->poll);
+    int rc = repli_poll_plan(repl, &p->poll, &p->arena, level, local, outcome);
     return rc == BASE_OK && p->conditions.len
                ? base_conditions_check(p->conditions, p->poll.table, &outcome->err)
                : rc;
@@ -253,8 +279,7 @@ static void propose(struct repl *repl, struct repli_proposal *p, struct base_sli
     p->unsure |= p->own;
     if (p->own)
         p->our_ballot = p->poll.ballot;
-    if (repli_poll_accept(repl, &p->poll, mutation, p->own && !p->poll.level.local_only) !=
-        BASE_OK) {
+    if (repli_poll_accept(repl, &p->poll, mutation) != BASE_OK) {
         release(repl, p);
         fail(repl, p, BASE_E_NOMEM, "out of memory");
     }
@@ -276,25 +301,32 @@ static void answer_judged(struct repl *repl, struct repli_proposal *p, bool hold
     end(repl, p, hold ? BASE_OK : BASE_E_CONDITION);
 }
 
+/* Replaces *value, a mutation, with a copy that ends with the id of the proposal. */
+static int append_id(const struct repl *repl, struct repli_proposal *p, struct base_slice *value)
+{
+    const uint64_t scope = p->poll.serial.local_only ? REPLI_PROPOSAL_ID_LOCAL : 0;
+    struct base_buf copy;
+    if (!repl_has(repl, REPL_FEATURE_PROPOSAL_IDS))
+        return BASE_OK;
+    base_buf_init_in_arena(&copy, &p->arena, SIZE_MAX / 2);
+    int rc = base_buf_reserve(&copy, value->len + REPLI_PROPOSAL_ID_LEN);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&copy, *value);
+    if (rc == BASE_OK)
+        rc = base_buf_put_le64(&copy, p->poll.ballot | scope);
+    *value = base_buf_view(&copy);
+    return rc;
+}
+
 /* Sets *out to the value to propose: the raised mutation and the id of the proposal. */
 static int make_value(struct repl *repl, struct repli_proposal *p, struct base_slice *out,
                       struct base_err *err)
 {
     const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .floor_us = BASE_TS_NONE};
-    struct base_buf value;
     int rc = repli_poll_raise(&p->poll, p->mutation, rule, &p->arena, out, err);
     if (rc == BASE_OK)
         rc = repli_poll_stamp(repl, &p->poll, &p->arena, out);
-    if (rc != BASE_OK || !repl_has(repl, REPL_FEATURE_PROPOSAL_IDS))
-        return rc;
-    base_buf_init_in_arena(&value, &p->arena, SIZE_MAX / 2);
-    rc = base_buf_reserve(&value, out->len + REPLI_PROPOSAL_ID_LEN);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&value, *out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(&value, p->poll.ballot);
-    *out = base_buf_view(&value);
-    return rc;
+    return rc == BASE_OK ? append_id(repl, p, out) : rc;
 }
 
 /* Identifies the set of replicas by their host IDs. Returns 0 if the range is pending. */
@@ -345,7 +377,8 @@ static void seal_outcome(struct repl *repl, struct repli_proposal *p)
     if (done >= p->our_ballot || p->poll.found >= p->our_ballot) {
         release(repl, p);
         fail_as_superseded(repl, p);
-    } else if (make_empty_mutation(p, p->poll.table_id, p->poll.pkey, &empty) == BASE_OK) {
+    } else if (make_empty_mutation(p, p->poll.table_id, p->poll.pkey, &empty) == BASE_OK &&
+               append_id(repl, p, &empty) == BASE_OK) {
         p->own = false;
         p->seals = true;
         propose(repl, p, empty);
@@ -421,6 +454,11 @@ static void promised(struct repl *repl, struct repli_proposal *p)
             end(repl, p, BASE_OK);
         return;
     }
+    if (last && !p->write && p->poll.serial.local_only && !value.is_local) {
+        release(repl, p); /* Its holder completes it with a global majority. */
+        end(repl, p, BASE_OK);
+        return;
+    }
     const bool open =
         last && !repli_poll_is_met(repl, &p->poll, &p->poll.serial, repli_vote_written);
     if (open && !p->deep) {
@@ -431,7 +469,12 @@ static void promised(struct repl *repl, struct repli_proposal *p)
         p->own = p->unsure && base_slice_equal(last->promise.value, p->ours) &&
                  (value.mutation.len < p->ours.len || last->promise.accepted == p->our_ballot);
         struct base_slice mutation;
-        if (base_arena_copy(&p->arena, last->promise.value, &mutation) == BASE_OK)
+        int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
+        if (rc == BASE_OK && value.is_local && !p->poll.serial.local_only) {
+            mutation.len = value.mutation.len; /* Other data centres will hold it too. */
+            rc = append_id(repl, p, &mutation);
+        }
+        if (rc == BASE_OK)
             propose(repl, p, mutation);
         else
             fail(repl, p, BASE_E_NOMEM, "out of memory");

@@ -356,15 +356,20 @@ static enum progress range_progress(const struct repl *repl, const struct ring_r
     return least;
 }
 
+/* Rounds at LOCAL_SERIAL are completed within this data centre, so it needs a majority too. */
 static bool has_intact_majority(const struct repl *repl, const struct ring_set *set)
 {
-    unsigned intact = 0;
+    unsigned intact = 0, local = 0, local_intact = 0;
     for (uint16_t i = 0; i < set->count; i++) {
-        const struct peer *peer =
-            find_peer(repl->paxos->recovery, repl->ring->members[set->members[i]].host_id);
-        intact += peer && !peer->is_recovering;
+        const struct ring_member *member = &repl->ring->members[set->members[i]];
+        const struct peer *peer = find_peer(repl->paxos->recovery, member->host_id);
+        const bool is_intact = peer && !peer->is_recovering,
+                   is_local = base_slice_equal(member->dc, repl->config.dc);
+        intact += is_intact;
+        local += is_local;
+        local_intact += is_local && is_intact;
     }
-    return intact > set->count / 2u;
+    return intact > set->count / 2u && (local == 0 || local_intact > local / 2);
 }
 
 static const struct ring_placement *placement_of(struct repl *repl, struct base_uuid table_id)

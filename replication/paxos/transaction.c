@@ -284,7 +284,7 @@ static void accept_all(struct repl *repl, struct transaction *t, enum phase phas
     t->busy++;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
         if (t->parts[i].is_asked)
-            rc = repli_poll_accept(repl, &t->parts[i].poll, t->parts[i].value, false);
+            rc = repli_poll_accept(repl, &t->parts[i].poll, t->parts[i].value);
     t->busy--;
     if (rc == BASE_OK)
         look(repl, t);

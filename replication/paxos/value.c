@@ -31,6 +31,8 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     out->table_id = m.table_id;
     out->pkey = m.pkey;
     out->changes = !base_mutation_is_empty(&m);
+    out->is_local = base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN &&
+                    (base_get_le64(in.p) & REPLI_PROPOSAL_ID_LOCAL);
     if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
         return true;
     out->transaction = base_slice(in.p, base_reader_left(&in));

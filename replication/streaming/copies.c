@@ -8,12 +8,15 @@
  * nobody. What is written meanwhile comes to us as to any owner. The read at EACH_QUORUM also needs
  * an answer from every other live replica, including those of a departing data centre.
  *
+ * After the rows, a copy fetches the records of completed Paxos rounds from every live replica
+ * (replication/paxos/handover.c).
+ *
  * Invariants:
  *  1. A copy is of a range that has lacked our rows in every snapshot since it began: we have got
  *     all that was written since. A snapshot that was passed over ends all copies; one that makes
  *     void what we have (ring_is_void), those of the keyspace.
- *  2. READY names only ranges whose last row is on the disk, and lands in the very next entry, or
- *     not at all.
+ *  2. READY names only ranges whose rows and records are on the disk, and lands in the very next
+ *     entry, or not at all.
  *  3. A copy that is closed while something of it is under way is freed when that ends.
  *  4. Tokens whose rows were not copied are durably fenced here before READY names them. */
 #include "base/clock.h"
@@ -36,8 +39,9 @@
 #define TELL_NS UINT64_C(5000000000)
 #define TELL_RETRY_NS UINT64_C(20000000)
 #define HEALING_POLL_NS UINT64_C(500000000)
+#define RECORDS_RETRY_NS UINT64_C(100000000)
 
-enum state { WAITS, DELIVERED, READS, WRITES, SYNCS, READY };
+enum state { WAITS, DELIVERED, READS, WRITES, SYNCS, READS_RECORDS, READY };
 
 struct repli_copy {
     struct repli_copy *next;
@@ -53,6 +57,14 @@ struct repli_copy {
     struct repli_walk walk;
     struct repl_store_op op;
     struct base_buf group;
+    bool has_rows; /* only the Paxos records are missing */
+    struct {
+        struct repli_call call;
+        struct repli_timer next;
+        struct base_uuid host_id; /* the replica that is being read */
+        int64_t after;            /* its records up to this token are stored */
+        struct base_buf finished; /* the host IDs of the replicas that were read to the end */
+    } records;
     uint8_t keyspace[]; /* its name: the walk's */
 };
 
@@ -63,6 +75,9 @@ static void begin_more(struct repl *repl);
 static void copy_free(struct repli_copy *copy)
 {
     repli_walk_close(&copy->walk);
+    repli_call_cancel(copy->walk.repl, &copy->records.call);
+    repli_timer_disarm(copy->walk.repl, &copy->records.next);
+    base_buf_fini(&copy->records.finished);
     base_buf_fini(&copy->group);
     free(copy);
 }
@@ -113,6 +128,23 @@ static void tell_soon(struct repl *repl)
         repli_timer_arm_after(repl, &part->tell, all ? 0 : TELL_NS);
 }
 
+static void set_ready(struct repl *repl, struct repli_copy *copy)
+{
+    copy->state = READY;
+    repl->streaming->stats.ranges_copied++;
+    tell_soon(repl);
+}
+
+/* The rows are on the disk, and the copy is not active. */
+static void finish_rows(struct repl *repl, struct repli_copy *copy)
+{
+    copy->has_rows = true;
+    copy->paused_ns = 0;
+    copy->state = WAITS;
+    if (!repl_has(repl, REPL_FEATURE_PAXOS_RECORDS) || base_keyspace_is_record(copy->walk.keyspace))
+        set_ready(repl, copy);
+}
+
 static void copy_synced(struct repli_copy *copy)
 {
     struct repl *repl = copy->walk.repl;
@@ -121,10 +153,8 @@ static void copy_synced(struct repli_copy *copy)
     } else if (copy->op.rc != BASE_OK) {
         copy_retry(copy, copy->op.rc, copy->op.err.text);
     } else {
-        copy->state = READY;
         repl->streaming->active--;
-        repl->streaming->stats.ranges_copied++;
-        tell_soon(repl);
+        finish_rows(repl, copy);
         begin_more(repl);
     }
 }
@@ -341,16 +371,22 @@ static bool copy_fence(struct repli_copy *copy)
 }
 
 /* A copy that has failed queues again, so that blocked ranges do not starve the others. */
+static void requeue(struct repli_copy *copy)
+{
+    struct repl *repl = copy->walk.repl;
+    copy->state = WAITS;
+    copy->paused_ns = repli_now(repl);
+    repl->streaming->active--;
+    begin_more(repl);
+}
+
 static void handle_failure(struct repli_walk *walk, int rc)
 {
     struct repli_copy *copy = BASE_CONTAINER(walk, struct repli_copy, walk);
     if (rc == BASE_E_CORRUPT && copy_fence(copy))
         return;
-    copy->state = WAITS;
     copy->by_rows = true;
-    copy->paused_ns = repli_now(walk->repl);
-    walk->repl->streaming->active--;
-    begin_more(walk->repl);
+    requeue(copy);
 }
 
 /* Whole blocks. */
@@ -363,12 +399,11 @@ static void delivered(struct repl *repl, struct repli_delivery *delivery, int rc
         if (copy->delivery != delivery)
             continue;
         copy->delivery = NULL;
-        copy->state = rc == BASE_OK ? READY : WAITS;
+        copy->state = WAITS;
         copy->by_rows = rc != BASE_OK;
-        part->stats.ranges_copied += rc == BASE_OK;
+        if (rc == BASE_OK)
+            finish_rows(repl, copy);
     }
-    if (rc == BASE_OK)
-        tell_soon(repl);
     begin_more(repl);
 }
 
@@ -378,7 +413,8 @@ static int source_of(struct repl *repl, const struct repli_copy *copy)
     uint16_t self = (uint16_t)repli_self(repl);
     const struct ring_move *move =
         find_move(repl->ring, copy->walk.keyspace, copy->walk.after, copy->walk.upto, self);
-    int source = move && !copy->by_rows ? ring_move_source(repl->ring, move, self) : -1;
+    int source =
+        move && !copy->by_rows && !copy->has_rows ? ring_move_source(repl->ring, move, self) : -1;
     return source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id) ? source : -1;
 }
 
@@ -415,6 +451,127 @@ static bool deliver(struct repl *repl, struct repli_copy *first)
     return delivery != NULL;
 }
 
+/* Records of completed Paxos rounds. */
+
+static bool has_records_of(const struct repl *repl, const struct repli_copy *copy, uint16_t member)
+{
+    const struct base_uuid host_id = repl->ring->members[member].host_id;
+    for (size_t at = 0; at < copy->records.finished.len; at += sizeof host_id.b)
+        if (memcmp(copy->records.finished.data + at, host_id.b, sizeof host_id.b) == 0)
+            return true;
+    return repli_is_self(repl, host_id);
+}
+
+/* A replica that did not answer and keeps the range may hold a superseded value. Returns whether
+ * the records cover that: they include those of the replica that this node replaces, or those of a
+ * majority of the absent one's data centre (of all replicas, under SimpleStrategy). */
+static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
+                               const struct ring_move *move)
+{
+    const struct ring_member *members = repl->ring->members;
+    const int source = ring_move_source(repl->ring, move, (uint16_t)repli_self(repl));
+    if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
+        return true;
+    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, copy->walk.keyspace);
+    const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
+    for (uint16_t i = 0; placement && i < move->from.count; i++) {
+        const uint16_t absent = move->from.members[i];
+        unsigned all = 0, read = 0;
+        if (has_records_of(repl, copy, absent) || !ring_set_has(&move->to, absent))
+            continue;
+        for (uint16_t k = 0; k < move->from.count; k++) {
+            const uint16_t member = move->from.members[k];
+            if (placement->per_dc && !base_slice_equal(members[member].dc, members[absent].dc))
+                continue;
+            all++;
+            read += has_records_of(repl, copy, member);
+        }
+        if (read <= all / 2)
+            return false;
+    }
+    return placement != NULL;
+}
+
+static void request_records(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_copy *copy = BASE_CONTAINER(timer, struct repli_copy, records.next);
+    const struct ring_move *move = find_move(repl->ring, copy->walk.keyspace, copy->walk.after,
+                                             copy->walk.upto, (uint16_t)repli_self(repl));
+    if (!move || repl->closing || repl->draining)
+        return;
+    for (uint16_t i = 0; i < move->from.count; i++) {
+        const struct repli_peer peer = repli_member_peer(repl, move->from.members[i]);
+        uint8_t body[16];
+        if (has_records_of(repl, copy, move->from.members[i]) || !repl_is_alive(repl, peer.host_id))
+            continue;
+        if (!base_uuid_equal(copy->records.host_id, peer.host_id))
+            copy->records.after = copy->walk.after;
+        copy->records.host_id = peer.host_id;
+        base_put_le64(body, (uint64_t)copy->records.after);
+        base_put_le64(body + 8, (uint64_t)copy->walk.upto);
+        repli_call_start(repl, &copy->records.call, peer, REPL_LANE_POINT, REPL_VERB_PAXOS_RECORDS,
+                         base_slice(body, sizeof body), repl->config.range_timeout_ns);
+        return;
+    }
+    if (has_enough_records(repl, copy, move)) {
+        repl->streaming->active--;
+        set_ready(repl, copy);
+        begin_more(repl);
+    } else {
+        requeue(copy);
+    }
+}
+
+/* Ends a page of records. After a failure, the replica is read again from the beginning. */
+static void finish_records_page(struct repl_store_op *op)
+{
+    struct repli_copy *copy = op->ctx;
+    int rc = op->rc;
+    if (copy->closed) {
+        copy_free(copy);
+        return;
+    }
+    if (rc == BASE_OK && copy->records.after == copy->walk.upto)
+        rc = base_buf_put(&copy->records.finished, copy->records.host_id.b,
+                          sizeof copy->records.host_id.b);
+    if (rc == BASE_OK) {
+        copy->state = READS_RECORDS;
+        repli_timer_arm_after(copy->walk.repl, &copy->records.next, 0);
+    } else {
+        copy->records.after = copy->walk.after;
+        requeue(copy);
+    }
+}
+
+static void take_records(struct repl *repl, struct repli_call *call, int rc,
+                         const struct base_message *reply)
+{
+    struct repli_copy *copy = BASE_CONTAINER(call, struct repli_copy, records.call);
+    struct base_reader in = base_reader(rc == BASE_OK ? reply->body : (struct base_slice){0});
+    uint64_t last = 0;
+    size_t count = 0;
+    base_buf_reset(&copy->group);
+    if (!base_get_u64le(&in, &last) || (int64_t)last <= copy->records.after ||
+        (int64_t)last > copy->walk.upto ||
+        repl->decisions->decode_records(repl, copy->walk.keyspace,
+                                        base_slice(in.p, base_reader_left(&in)), &copy->group,
+                                        &count) != BASE_OK) {
+        requeue(copy);
+        return;
+    }
+    copy->records.after = (int64_t)last;
+    copy->state = WRITES;
+    copy->op = (struct repl_store_op){.kind = REPL_STORE_WRITE,
+                                      .done = finish_records_page,
+                                      .group = base_buf_view(&copy->group),
+                                      .mutation_count = count,
+                                      .durability = REPL_DURABLE_SYNCED,
+                                      .timeout_ns = repl->config.range_timeout_ns,
+                                      .ctx = copy};
+    if (count == 0 || repli_store_submit(repl, &copy->op) == REPL_DONE)
+        finish_records_page(&copy->op);
+}
+
 /* All of them. */
 
 /* Returns the waiting copy whose turn it is, or NULL. */
@@ -434,9 +591,13 @@ static void begin_fired(struct repl *repl, struct repli_timer *timer)
     for (struct repli_copy *copy; part->active < ACTIVE_MAX && (copy = find_next(part));) {
         if (deliver(repl, copy))
             continue;
-        copy->state = READS;
+        copy->state = copy->has_rows ? READS_RECORDS : READS;
         part->active++;
-        repli_walk_resume(&copy->walk);
+        if (copy->has_rows)
+            repli_timer_arm_after(repl, &copy->records.next,
+                                  copy->paused_ns ? RECORDS_RETRY_NS : 0);
+        else
+            repli_walk_resume(&copy->walk);
     }
 }
 
@@ -466,6 +627,9 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
         .paused = handle_failure,
     };
     base_buf_init(&copy->group, GROUP_MAX);
+    base_buf_init(&copy->records.finished, GROUP_MAX);
+    copy->records.call.done = take_records;
+    copy->records.next.fired = request_records;
     return copy;
 }
 

@@ -14,6 +14,8 @@ enum { ROWS = 300 };
 
 static char value[200];
 static bool is_wide; /* all rows are in one partition */
+static bool is_local_serial;
+static int commit_level; /* of conditional inserts */
 
 static void tune(struct cluster_options *o)
 {
@@ -28,7 +30,8 @@ static void start(struct wt_options options)
 {
     options.tune = tune;
     memset(value, 'v', sizeof value - 1);
-    is_wide = false;
+    is_wide = is_local_serial = false;
+    commit_level = BASE_CL_QUORUM;
     wt_init(&options);
     wt_start_all();
 }
@@ -559,7 +562,7 @@ END_TEST
 static void begin_insert(struct wt_write *write, size_t coordinator, int k, const char *v,
                          int64_t ts)
 {
-    wt_write_init(write, BASE_CL_QUORUM);
+    wt_write_init(write, commit_level);
     wt_add(write, coordinator, k, 1, v, ts);
     struct base_reader in = base_reader(base_buf_view(&write->mutations));
     struct base_mutation m;
@@ -569,6 +572,7 @@ static void begin_insert(struct wt_write *write, size_t coordinator, int k, cons
     ck_assert_int_eq(base_condition_put_row(&write->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
     write->write.what.condition = base_buf_view(&write->condition);
+    write->write.what.local_serial = is_local_serial;
     wt_begin(write, coordinator);
 }
 
@@ -703,6 +707,71 @@ START_TEST(range_is_not_handed_over_with_lost_state)
 }
 END_TEST
 
+/* A new replica must know which rounds are done, or it helps to choose a superseded value. In the
+ * second case, the replica that it replaces has lost its records. */
+START_TEST(superseded_value_stays_dead_after_a_move)
+{
+    size_t owners[3];
+    start((struct wt_options){.nodes = 5, .rf = 3, .guests = 1});
+    wt_owners(0, 7, owners);
+    leave_unchosen_value(owners[0], owners[1], owners[2], 7);
+    ck_assert_int_eq(insert_if_absent(5, 7, "first"), BASE_OK);
+    cluster_node_kill(&w.nodes[5], true);
+    cluster_run(&w, 5 * CLUSTER_S);
+    if (_i) {
+        flip(owners[2], repl_paxos_done_table_id, 0, 50);
+        ck_assert(!cc_verify(&w.nodes[owners[2]]));
+    }
+    wt_begin_leave(owners[2]);
+    cluster_run(&w, 60 * CLUSTER_S);
+    cluster_node_kill(&w.nodes[owners[1]], false);
+    wt_start(owners[0]);
+    cluster_run(&w, 30 * CLUSTER_S);
+    wt_start(owners[1]);
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_str_eq(wt_look(owners[1], 7, BASE_CL_SERIAL), "first");
+    wt_end();
+}
+END_TEST
+
+/* Nodes 0, 2 and 4 form one data centre. Node 0 and the other data centre are a majority that has
+ * not heard of the chosen value. */
+START_TEST(local_round_is_recovered_in_its_data_centre)
+{
+    start((struct wt_options){.nodes = 6, .rf = 3, .dcs = 2});
+    is_local_serial = true;
+    commit_level = _i ? BASE_CL_QUORUM : BASE_CL_LOCAL_QUORUM;
+    leave_unchosen_value(0, 2, 4, 7);
+    ck_assert_int_eq(insert_if_absent(2, 7, "first"), BASE_OK);
+    cluster_run(&w, 5 * CLUSTER_S);
+    stop(2);
+    stop(4);
+    wt_start(0);
+    cluster_run(&w, 30 * CLUSTER_S);
+    for (size_t node = 1; node < 6; node += 2)
+        stop(node);
+    restart(2);
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_str_eq(wt_look(0, 7, BASE_CL_LOCAL_SERIAL), "first");
+    wt_end();
+}
+END_TEST
+
+/* The open local round cannot be completed without node 0, which has lost its state. */
+START_TEST(acceptor_recovers_with_two_local_replicas)
+{
+    start((struct wt_options){.nodes = 4, .rf = 2, .dcs = 2});
+    ck_assert_int_eq(insert_if_absent(0, 1, "earlier"), BASE_OK);
+    is_local_serial = true;
+    leave_unchosen_value(2, 0, 1, 7);
+    lose_paxos_state(0);
+    wt_start(0);
+    restart(2);
+    ck_assert(heals());
+    wt_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("heal");
@@ -728,6 +797,9 @@ int main(void)
     tcase_add_test(tcase, acceptor_recovers_with_two_replicas);
     tcase_add_loop_test(tcase, abstaining_majority_hears_the_intact_replica, 0, 6);
     tcase_add_test(tcase, range_is_not_handed_over_with_lost_state);
+    tcase_add_loop_test(tcase, superseded_value_stays_dead_after_a_move, 0, 2);
+    tcase_add_loop_test(tcase, local_round_is_recovered_in_its_data_centre, 0, 2);
+    tcase_add_test(tcase, acceptor_recovers_with_two_local_replicas);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }

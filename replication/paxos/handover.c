@@ -1,0 +1,130 @@
+/* Hands the records of completed rounds to a new replica of a range (decision 47).
+ *
+ * A replica that was down may hold a value that was never chosen. Only the record of a later round
+ * keeps a majority from completing that value, so a new replica needs these records as it needs the
+ * rows. replication/streaming/copies.c requests them; docs/formats/messages.md has the format. */
+#include <stdlib.h>
+
+#include "base/type/key.h"
+#include "replication/paxos/paxos_private.h"
+#include "replication/replication.h"
+
+#define PAGE_BYTES ((size_t)256 << 10)
+#define PAGE_PARTITIONS 4096u
+#define PKEY_LEN_MIN 10u
+
+struct page_read {
+    struct repl_store_op store_op;
+    struct repl *repl;
+    struct repl_inbound *in;
+    struct base_read cmd;
+    struct base_buf reply;
+};
+
+/* Builds the reply. Runs where it may block. A page ends only between two tokens. */
+static int collect_page(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+{
+    struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);
+    struct base_partition partition;
+    int64_t last = read->cmd.token_after;
+    int rc = base_buf_put_le64(&read->reply, (uint64_t)read->cmd.token_upto);
+    for (size_t n = 0; rc == BASE_OK; n++) {
+        rc = source->ops->partition(source, &partition, err);
+        if (rc != BASE_OK || partition.pkey.len == 0)
+            break;
+        const int64_t token = base_token_get(partition.pkey.data);
+        if (token != last && (n >= PAGE_PARTITIONS || read->reply.len >= PAGE_BYTES)) {
+            base_put_le64(read->reply.data, (uint64_t)last);
+            break;
+        }
+        last = token;
+        rc = repli_paxos_collect_rows(source, partition.pkey, read->cmd.now_s, &read->reply, err);
+    }
+    return rc;
+}
+
+static void send_page(struct repl_store_op *op)
+{
+    struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);
+    if (op->rc == BASE_OK)
+        repli_reply(read->repl, read->in, base_buf_view(&read->reply));
+    else
+        repli_reply_failure(read->repl, read->in, op->rc, (struct base_slice){0}, op->err.text);
+    repli_leave(read->repl, PAGE_BYTES);
+    base_buf_fini(&read->reply);
+    free(read);
+}
+
+/* Returns whether a round in (after, upto] that began under earlier owners may lack its record. */
+static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t upto)
+{
+    const struct repli_paxos *part = repl->paxos;
+    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS && part->instance_count; b++)
+        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
+            if (repli_instance_is_older(repl, i) && base_token_get(i->pkey) > after &&
+                base_token_get(i->pkey) <= upto)
+                return true;
+    return !part->loaded || part->older_endings > 0 || repl->older_writes > 0;
+}
+
+void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
+{
+    const struct base_slice body = in->message.body, none = {0};
+    const int64_t after = body.len == 16 ? (int64_t)base_get_le64(body.data) : 0,
+                  upto = body.len == 16 ? (int64_t)base_get_le64(body.data + 8) : 0;
+    if (after >= upto) {
+        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, "the token range is invalid");
+        return;
+    }
+    if (has_unrecorded_round(repl, after, upto)) {
+        repli_reply_failure(repl, in, BASE_E_BUSY, none, "an earlier Paxos round is still open");
+        return;
+    }
+    struct page_read *read = calloc(1, sizeof *read);
+    if (!read || !repli_admit(repl, PAGE_BYTES)) {
+        free(read);
+        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none, "too many requests are in progress");
+        return;
+    }
+    read->repl = repl;
+    read->in = in;
+    base_buf_init(&read->reply, SIZE_MAX / 2);
+    read->cmd = BASE_READ_INIT;
+    read->cmd.table_id = repl_paxos_done_table_id;
+    read->cmd.token_after = after;
+    read->cmd.token_upto = upto;
+    read->cmd.slices = base_slices_all;
+    read->cmd.epoch = repl_epoch(repl);
+    read->cmd.now_s = repli_now_s(repl);
+    read->store_op = (struct repl_store_op){.kind = REPL_STORE_READ,
+                                            .done = send_page,
+                                            .cmd = &read->cmd,
+                                            .consume = collect_page,
+                                            .salvage = repl->is_abstaining,
+                                            .timeout_ns = repl->config.range_timeout_ns};
+    if (repli_store_submit(repl, &read->store_op) == REPL_DONE)
+        send_page(&read->store_op);
+}
+
+int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspace,
+                               struct base_slice records, struct base_buf *group, size_t *count)
+{
+    struct base_reader in = base_reader(records);
+    int rc = BASE_OK;
+    *count = 0;
+    while (rc == BASE_OK && base_reader_left(&in) > 0) {
+        struct base_slice id, pkey, ballot;
+        struct base_uuid table_id;
+        if (!base_get_raw(&in, sizeof table_id.b, &id) || !base_get_bytes(&in, &pkey) ||
+            pkey.len < PKEY_LEN_MIN || !base_get_bytes(&in, &ballot) ||
+            ballot.len != REPLI_BALLOT_LEN || base_get_le64(ballot.data) >= INT64_MAX)
+            return BASE_E_CORRUPT;
+        memcpy(table_id.b, id.data, id.len);
+        const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
+        if (!table || !base_slice_equal(table->keyspace, keyspace))
+            continue;
+        rc = repli_paxos_put_record(group, &table_id, pkey, base_get_le64(ballot.data));
+        ++*count;
+    }
+    return rc;
+}
