@@ -230,7 +230,7 @@ static int posix_open(struct base_fs *fs, const char *path, int flags, struct ba
         free(file);
         return base_err_errno(err, "open", path);
     }
-    if (fstat(file->fd, &st) == 0 && !S_ISREG(st.st_mode)) {
+    if (fstat(file->fd, &st) == 0 && (S_ISDIR(st.st_mode) || S_ISFIFO(st.st_mode))) {
         close(file->fd);
         free(file);
         return base_err_set(err, BASE_E_CORRUPT, "open %s: not a regular file; remove it", path);

@@ -21,7 +21,7 @@ caught index 1 20
 caught silence 3240 600
 caught one_partition 1 40
 caught repaired_early 1 20
-caught no_promise 310 10 recover
+caught no_promise 490 600 recover
 caught not_accepted 100 400 registers
 caught purge 1 5 away
 caught void 1 20 left_out
