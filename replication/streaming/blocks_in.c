@@ -10,7 +10,9 @@
  *  1. At most one call and one operation of the store are pending; two pieces are in memory.
  *  2. A lost message is asked for again; whatever else fails begins the table anew, later and later
  *     and TRIES times; then another way is to be found. But for a full disk there is none.
- *  3. A delivery that is closed while the store is at work is freed when that ends. */
+ *  3. A delivery that is closed while the store is at work is freed when that ends.
+ *  4. A table with materialized views is skipped. Imported blocks produce no view updates, so a
+ *     view would keep a row of the source that a write to this node alone has superseded. */
 #include "base/log.h"
 #include "replication/replication.h"
 #include "replication/streaming/blocks_format.h"
@@ -48,6 +50,7 @@ struct repli_delivery {
     struct base_buf place, piece, arrived; /* piece: being written; place: of what is asked for */
     bool has_arrived, all_arrived;
     struct base_buf body;
+    struct base_buf skipped; /* table IDs */
     size_t span_count;
     struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
     size_t keyspace_len;
@@ -59,7 +62,7 @@ static void go_on(struct repli_delivery *d);
 
 static void delivery_free(struct repli_delivery *d)
 {
-    struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body};
+    struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body, &d->skipped};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_fini(bufs[i]);
     free(d);
@@ -349,6 +352,13 @@ static void ask(struct repli_delivery *d)
         table = next_table(d);
         d->begun = 0;
     }
+    for (; table && table->view_count; table = next_table(d)) {
+        d->table_id = table->id;
+        if (base_buf_put(&d->skipped, &table->id, sizeof table->id) != BASE_OK) {
+            end(d, BASE_E_NOMEM);
+            return;
+        }
+    }
     if (!table) {
         end(d, BASE_OK);
         return;
@@ -381,7 +391,7 @@ repli_delivery_start(struct repl *repl, struct base_slice keyspace, struct base_
     memcpy(d->spans, spans, count * sizeof *spans);
     d->keyspace_len = keyspace.len;
     memcpy(d->keyspace, keyspace.data, keyspace.len);
-    struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body};
+    struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body, &d->skipped};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], PIECE_MAX + 4096);
     d->next = repl->streaming->deliveries;
@@ -389,6 +399,11 @@ repli_delivery_start(struct repl *repl, struct base_slice keyspace, struct base_
     d->timer.fired = timer_fired;
     repli_timer_arm_after(repl, &d->timer, 0);
     return d;
+}
+
+struct base_slice repli_delivery_get_skipped(const struct repli_delivery *d)
+{
+    return base_buf_view(&d->skipped);
 }
 
 void repli_delivery_close(struct repli_delivery *d)

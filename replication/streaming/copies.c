@@ -7,6 +7,7 @@
  * pages become our mutations: so what comes is merged, and a replica that missed something harms
  * nobody. What is written meanwhile comes to us as to any owner. The read at EACH_QUORUM also needs
  * an answer from every other live replica, including those of a departing data centre.
+ * Tables with materialized views are always copied by rows, after the blocks of the other tables.
  *
  * After the rows, a copy fetches the records of completed Paxos rounds from every live replica
  * (replication/paxos/handover.c).
@@ -52,8 +53,9 @@ struct repli_copy {
     bool alone;                      /* what `source` has is all that is read */
     bool warned;                     /* the log has named the keyspace's dead departing replicas */
     struct base_uuid source;
-    uint64_t paused_ns;      /* when it last gave up its turn; 0: never */
-    struct repl_fence fence; /* that `op` raises */
+    struct base_uuid *tables; /* owned: the tables that the delivery skipped, or NULL */
+    uint64_t paused_ns;       /* when it last gave up its turn; 0: never */
+    struct repl_fence fence;  /* that `op` raises */
     struct repli_walk walk;
     struct repl_store_op op;
     struct base_buf group;
@@ -79,6 +81,7 @@ static void copy_free(struct repli_copy *copy)
     repli_timer_disarm(copy->walk.repl, &copy->records.next);
     base_buf_fini(&copy->records.finished);
     base_buf_fini(&copy->group);
+    free(copy->tables);
     free(copy);
 }
 
@@ -391,18 +394,33 @@ static void handle_failure(struct repli_walk *walk, int rc)
 
 /* Whole blocks. */
 
+/* Restricts the copy's walk to an array of table IDs. Without memory, it still reads all tables. */
+static void restrict_walk(struct repli_copy *copy, struct base_slice table_ids)
+{
+    copy->tables = malloc(table_ids.len);
+    if (!copy->tables)
+        return;
+    memcpy(copy->tables, table_ids.data, table_ids.len);
+    copy->walk.tables = copy->tables;
+    copy->walk.table_count = table_ids.len / sizeof *copy->tables;
+}
+
 static void delivered(struct repl *repl, struct repli_delivery *delivery, int rc)
 {
     struct repli_streaming *part = repl->streaming;
+    const struct base_slice skipped = repli_delivery_get_skipped(delivery);
+    const bool is_complete = rc == BASE_OK && !skipped.len;
     part->active--;
     for (struct repli_copy *copy = part->copies; copy; copy = copy->next) {
         if (copy->delivery != delivery)
             continue;
         copy->delivery = NULL;
         copy->state = WAITS;
-        copy->by_rows = rc != BASE_OK;
-        if (rc == BASE_OK)
+        copy->by_rows = !is_complete;
+        if (is_complete)
             finish_rows(repl, copy);
+        else if (rc == BASE_OK)
+            restrict_walk(copy, skipped);
     }
     begin_more(repl);
 }

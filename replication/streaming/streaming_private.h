@@ -41,13 +41,16 @@ void repli_copies_follow(struct repl *repl); /* new snapshots */
 void repli_copies_close(struct repl *repl);
 
 /* What one member has of some ranges of a keyspace, on its way to us in whole blocks (blocks_in.c).
- * `ended` is called once, from a later event, and the delivery is gone then: OK: it is all there,
- * and on the disk; else it cannot be had this way, at least now. The spans are ascending and
- * apart. NULL: out of memory. */
+ * `ended` is called once, from a later event, and the delivery is gone then: OK: all but the
+ * skipped tables are there, and on the disk; else it cannot be had this way, at least now. The
+ * spans are ascending and apart. NULL: out of memory. */
 struct repli_delivery *
 repli_delivery_start(struct repl *repl, struct base_slice keyspace, struct base_uuid source,
                      const struct repl_span *spans, size_t count,
                      void (*ended)(struct repl *repl, struct repli_delivery *delivery, int rc));
+/* Returns the IDs of the tables that the delivery has skipped because they have materialized views,
+ * as an array of struct base_uuid that the delivery owns. The caller must copy them by rows. */
+struct base_slice repli_delivery_get_skipped(const struct repli_delivery *delivery);
 /* `ended` is not called. */
 void repli_delivery_close(struct repli_delivery *delivery);
 

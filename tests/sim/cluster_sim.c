@@ -116,6 +116,8 @@ static const struct {
     {4839, SCENE_DRAWN},
     /* The writes of a data centre that was removed from a keyspace were not handed over. */
     {1, SCENE_DROP_DC},
+    /* Imported blocks did not update views (replication/streaming/blocks_in.c). */
+    {86, SCENE_DRAWN},
 };
 
 struct run {

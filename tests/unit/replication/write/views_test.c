@@ -6,6 +6,11 @@
 #include "base/clock.h"
 #include "base/consistency.h"
 #include "base/row/mutation.h"
+#include "base/type/key.h"
+#include "replication/core/core.h"
+#include "replication/replication.h"
+#include "replication/write/write.h"
+#include "ring/members.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/view_lib.h"
 #include "tests/sim/cluster_corrupt.h"
@@ -18,6 +23,7 @@ static struct cluster_world w;
 static uint64_t seed;
 static unsigned copies; /* of each row */
 static bool without_hints;
+static bool last_node_joins; /* it is not a member at first */
 
 static const char *const views[] = {VL_CREATE_VIEW_BY_A("t"), VL_CREATE_VIEW_BY_B("t"),
                                     VL_CREATE_VIEW_BY_C("t")};
@@ -36,7 +42,7 @@ static void start_all(void)
 {
     struct base_err why;
     for (size_t i = 0; i < w.node_count; i++)
-        if (!cluster_node_is_up(&w.nodes[i]))
+        if (!cluster_node_is_up(&w.nodes[i]) && !w.nodes[i].outside)
             ck_assert_msg(cluster_node_start(&w.nodes[i], &why), "%s", why.text);
 }
 
@@ -48,6 +54,7 @@ static void begin(size_t view_count, bool faults)
     setup();
     cluster_options_init(&o);
     o.nodes = NODES;
+    o.late = last_node_joins;
     o.seed = seed;
     o.done_percent = 50;
     o.config.hinted_handoff_enabled = !without_hints;
@@ -60,10 +67,12 @@ static void begin(size_t view_count, bool faults)
     }
     cluster_world_init(&w, &o, NULL);
     cluster_world_form(&w);
-    define(copies == NODES ? "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
-                             "'replication_factor': 4}"
-                           : "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
-                             "'replication_factor': 3}");
+    static char text[128];
+    snprintf(text, sizeof text,
+             "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
+             "'replication_factor': %u}",
+             copies ? copies : 3);
+    define(text);
     define(VL_CREATE_TABLE("t"));
     for (size_t i = 0; i < view_count; i++)
         define(views[i]);
@@ -494,6 +503,79 @@ START_TEST(full_repair_deletes_lost_rows)
 }
 END_TEST
 
+static bool is_range_moving(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    const struct ring_state *ring = repl_ring(((struct cluster_node *)ctx)->repl);
+    return ring && ring->moves_count > 0;
+}
+
+static void end_local_write(struct repl_store_op *op)
+{
+    ck_ok(op->rc, op->err);
+    ((struct write *)op->ctx)->done = true;
+}
+
+/* Applies writes to tokens of `node` there only, as if the other replicas had missed them. */
+static void write_locally(struct cluster_node *node)
+{
+    static struct repl_store_op ops[WRITES];
+    struct repl *repl = node->repl;
+    const struct base_keyspace *lab = base_schema_keyspace(repl_schema(repl), S("lab"));
+    size_t count = WRITES;
+    cluster_node_sync_clock(node);
+    repli_event_begin(repl);
+    for (size_t i = 0; i < count; i++) {
+        struct write *t = &writes[i];
+        struct base_mutation m;
+        base_buf_init(&t->mutations, 1 << 20);
+        while (t->mutations.len == 0)
+            vl_draw_write(&t->mutations);
+        struct base_reader in = base_reader(base_buf_view(&t->mutations));
+        ck_assert(base_mutation_decode(&in, &m));
+        t->done = !repli_owns(repl, lab, base_token_get(m.pkey.data));
+        ops[i] = (struct repl_store_op){.kind = REPL_STORE_WRITE,
+                                        .group = base_buf_view(&t->mutations),
+                                        .mutation_count = 1,
+                                        .durability = REPL_DURABLE_LOG,
+                                        .accepted_epoch = repl_epoch(repl),
+                                        .timeout_ns = 10 * CLUSTER_S,
+                                        .done = end_local_write,
+                                        .ctx = t};
+        if (!t->done && repli_store_submit(repl, &ops[i]) == REPL_DONE)
+            end_local_write(&ops[i]);
+    }
+    repli_event_end(repl);
+    ck_assert(cluster_run_until(&w, all_done, &count, 60 * CLUSTER_S));
+    writes_fini(count);
+}
+
+/* A joining node overwrites and deletes rows before it streams them from their only replica. */
+START_TEST(streamed_rows_update_views)
+{
+    copies = 1;
+    last_node_joins = vl.no_ttl = true;
+    for (seed = 1; seed <= scale_rounds(5); seed++) {
+        begin(BASE_COUNT(views), false);
+        vl.partitions = 8;
+        write_many(false);
+        struct cluster_node *joiner = &w.nodes[NODES - 1];
+        joiner->outside = false;
+        start_all();
+        ck_assert(cluster_run_until(&w, is_range_moving, joiner, 60 * CLUSTER_S));
+        vl.ts_base = 20;
+        write_locally(joiner);
+        vl.ts_base = 0;
+        ck_assert(cluster_run_until(&w, cluster_all_members_serve, NULL, 120 * CLUSTER_S));
+        settle();
+        compare(NODES);
+        end();
+    }
+    copies = 0;
+    last_node_joins = vl.no_ttl = false;
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("views");
@@ -512,5 +594,10 @@ int main(void)
     tcase_add_test(repairs, repair_deletes_superseded_rows);
     tcase_add_test(repairs, full_repair_deletes_lost_rows);
     suite_add_tcase(suite, repairs);
+    TCase *streaming = tcase_create("streaming");
+    tcase_add_checked_fixture(streaming, setup, teardown);
+    tcase_set_timeout(streaming, 120);
+    tcase_add_test(streaming, streamed_rows_update_views);
+    suite_add_tcase(suite, streaming);
     return ck_main(suite);
 }
