@@ -14,6 +14,7 @@
 #include "base/schema/schema.h"
 #include "base/type/key.h"
 #include "replication/replication.h"
+#include "replication/write/write_private.h"
 #include "ring/members.h"
 #include "tests/sim/workload/workload.h"
 
@@ -491,6 +492,16 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
     return base_err_outcome(o->rc) == BASE_OUTCOME_MAYBE ? CM_UNKNOWN : CM_REFUSED;
 }
 
+/* A coordinator that is catching up after its start sends nothing, so it cannot yet learn which
+ * replicas need a hint. The deadline for the hints of such a write is set when it is answered. */
+#define DUTY_DELAYED UINT64_MAX
+
+static bool is_write_delayed(const struct cl_client *c, const struct repl *repl)
+{
+    const struct repli_write_op *newest = repl->writes->ops;
+    return newest && newest->write == &c->write && newest->is_delayed;
+}
+
 static void write_done(struct repl_write *write)
 {
     struct cl_client *c = BASE_CONTAINER(write, struct cl_client, write);
@@ -498,6 +509,8 @@ static void write_done(struct repl_write *write)
     if (write->outcome.rc == BASE_E_CONDITION)
         check_condition(c);
     c->op->given_up = cl_is_given_up(c->load, c->node);
+    if (c->op->duty_ns == DUTY_DELAYED)
+        c->op->duty_ns = c->load->w->now_ns + c->load->duty_ns;
     cm_end(&c->load->model, c->op, outcome, write->outcome.rc);
     cl_request_ends(c, &write->outcome);
 }
@@ -617,7 +630,10 @@ static void start_write(struct cl_client *c, const char *what)
         c, CL_WRITE, if_absent ? config->conditional_timeout_ns : config->write_timeout_ns * times);
     if (c->op->logged && load->on_batch)
         load->on_batch(load->hooks_ctx, c->node);
-    repl_write_start(c->node->repl, &c->write);
+    struct repl *repl = c->node->repl;
+    repl_write_start(repl, &c->write);
+    if (is_write_delayed(c, repl))
+        c->op->duty_ns = DUTY_DELAYED;
 }
 
 static unsigned rf_sum(const struct cm_replication *r)

@@ -118,6 +118,9 @@ static const struct {
     {1, SCENE_DROP_DC},
     /* Imported blocks did not update views (replication/streaming/blocks_in.c). */
     {86, SCENE_DRAWN},
+    /* The checker expected hints for a write while its coordinator was still delaying it. */
+    {3216, SCENE_DRAWN},
+    {3485, SCENE_DRAWN},
 };
 
 struct run {
