@@ -196,9 +196,10 @@ static void hint_done(struct repl *repl, void *ctx, int rc)
     struct repli_write_op *op = unit->op;
     BASE_ASSERT(slot->hint == REPLI_HINT_PENDING);
     slot->hint = rc == BASE_OK ? REPLI_HINT_KEPT : REPLI_HINT_LOST;
-    if (op->consistency == BASE_CL_ANY) {
-        unit->scopes[0].open--;
-        unit->scopes[0].received += rc == BASE_OK;
+    /* While a range moves, a hint counts for its old and its new replicas: it is sent to both. */
+    for (uint16_t i = 0; op->consistency == BASE_CL_ANY && i < unit->scope_count; i++) {
+        unit->scopes[i].open--;
+        unit->scopes[i].received += rc == BASE_OK;
     }
     if (slot->held) {
         slot->held = false;
@@ -242,8 +243,8 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
     op->holds += hold;
     op->pending++;
     op->untimed = true;
-    if (any)
-        unit->scopes[0].open++;
+    for (uint16_t i = 0; any && i < unit->scope_count; i++)
+        unit->scopes[i].open++;
     if (op->write && !op->settle) /* the client's deadline holds for its hints too */
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
     repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,

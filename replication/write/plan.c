@@ -202,15 +202,13 @@ static int sort_mutations(struct planner *p, struct base_slice mutations, size_t
 /* Replicas. */
 
 /* Where the level is to be met: among the owners, or, while the range is on its way, among those
- * before and among those to come. ANY is met by anybody. */
-static unsigned sides_of(const struct repli_unit *unit, const struct repli_need *need,
-                         const struct ring_set *sides[2])
+ * before and among those to come. This includes ANY, because either set may be dropped. */
+static unsigned sides_of(const struct repli_unit *unit, const struct ring_set *sides[2])
 {
     const struct ring_move *move = unit->range->move;
-    bool both = move && need->consistency != BASE_CL_ANY;
-    sides[0] = both ? &move->from : &unit->range->write;
-    sides[1] = both ? &move->to : NULL;
-    return both ? 2 : 1;
+    sides[0] = move ? &move->from : &unit->range->write;
+    sides[1] = move ? &move->to : NULL;
+    return move ? 2 : 1;
 }
 
 static int add_scopes(struct planner *p, struct repli_unit *unit, const struct repli_need *need)
@@ -218,7 +216,7 @@ static int add_scopes(struct planner *p, struct repli_unit *unit, const struct r
     const struct ring_set *sides[2];
     const struct ring_placement *placement = unit->placement;
     bool each = need->each_dc && placement->dc_count > 0;
-    unsigned side_count = sides_of(unit, need, sides);
+    unsigned side_count = sides_of(unit, sides);
     unit->side_scopes = (uint16_t)(each ? placement->dc_count : 1);
     unit->scope_count = (uint16_t)(side_count * unit->side_scopes);
     unit->scopes = base_arena_zalloc(&p->op->arena, unit->scope_count * sizeof *unit->scopes);
@@ -250,7 +248,7 @@ static uint16_t scope_of(const struct planner *p, const struct repli_unit *unit,
 static int add_slots(struct planner *p, struct repli_unit *unit, const struct repli_need *need)
 {
     const struct ring_set *set = &unit->range->write, *sides[2];
-    unsigned side_count = sides_of(unit, need, sides);
+    unsigned side_count = sides_of(unit, sides);
     unit->slot_count = set->count;
     unit->slots = base_arena_zalloc(&p->op->arena, set->count * sizeof *unit->slots);
     if (!unit->slots && set->count)
@@ -280,10 +278,14 @@ static int add_slots(struct planner *p, struct repli_unit *unit, const struct re
 /* ANY is met by a hint too: then somebody must be able to keep one. */
 static int check_any(struct planner *p, const struct repli_unit *unit)
 {
-    for (uint16_t i = 0; i < unit->slot_count; i++)
-        if (unit->slots[i].state == REPLI_SLOT_IDLE ||
-            repli_hints_wanted(p->repl, unit->slots[i].member))
-            return BASE_OK;
+    bool is_possible = true;
+    for (uint16_t i = 0; i < unit->scope_count; i++)
+        is_possible &= unit->scopes[i].open > 0;
+    for (uint16_t i = 0; !is_possible && i < unit->slot_count; i++)
+        is_possible = unit->slots[i].state == REPLI_SLOT_DEAD &&
+                      repli_hints_wanted(p->repl, unit->slots[i].member);
+    if (is_possible)
+        return BASE_OK;
     p->outcome->required = 1;
     p->outcome->alive = 0;
     return refuse(p, BASE_E_UNAVAILABLE,

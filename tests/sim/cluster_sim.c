@@ -121,6 +121,8 @@ static const struct {
     /* The checker expected hints for a write while its coordinator was still delaying it. */
     {3216, SCENE_DRAWN},
     {3485, SCENE_DRAWN},
+    /* A departing replica alone acknowledged a write at ANY (replication/write/plan.c). */
+    {465, SCENE_DRAWN},
 };
 
 struct run {

@@ -141,6 +141,41 @@ START_TEST(a_dead_minority_is_not_awaited)
 }
 END_TEST
 
+static bool is_moving(struct cluster_world *world, void *ctx)
+{
+    return !is_still(world, ctx);
+}
+
+static bool is_successor_down(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return !repl_is_alive(world->nodes[1].repl, world->nodes[0].host_id);
+}
+
+/* Node 1 leaves and cannot reach its successor, which may already have copied the range. The write
+ * must fail without hinted handoff (_i is 0), and must reach the successor with it. */
+START_TEST(a_departing_replica_alone_does_not_meet_any)
+{
+    size_t owners[2];
+    int k = 0;
+    wt_init(&(struct wt_options){.nodes = 2, .rf = 1, .tune = _i ? NULL : disable_hints});
+    wt_start_all();
+    while (wt_owners(1, k, owners) != 1 || owners[0] != 1)
+        k++;
+    wt_begin_leave(1);
+    ck_assert(cluster_run_until(&w, is_moving, NULL, 10 * CLUSTER_S));
+    wt_isolate(0, true);
+    if (!_i)
+        ck_assert_int_eq(wt_put(1, k, 1, "early", BASE_CL_ANY), BASE_E_TIMEOUT);
+    ck_assert(cluster_run_until(&w, is_successor_down, NULL, 300 * CLUSTER_S));
+    ck_assert_int_eq(wt_put(1, k, 2, "late", BASE_CL_ANY), _i ? BASE_OK : BASE_E_UNAVAILABLE);
+    wt_isolate(0, false);
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_str_eq(wt_get(0, k, 2), _i ? "late" : "");
+    wt_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("handover");
@@ -148,6 +183,7 @@ int main(void)
     tcase_add_loop_test(tcase, departing_replicas_hand_over_their_writes, 0, BASE_COUNT(changes));
     tcase_add_test(tcase, a_partly_down_dc_is_awaited);
     tcase_add_test(tcase, a_dead_minority_is_not_awaited);
+    tcase_add_loop_test(tcase, a_departing_replica_alone_does_not_meet_any, 0, 2);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
 }
