@@ -601,6 +601,7 @@ static void start_write(struct cl_client *c, const char *what)
     struct cl_load *load = c->load;
     bool logged = what[0] == 'l', unlogged = what[0] == 'u', if_absent = what[0] == 'i';
     c->op = cm_begin(&load->model, what);
+    c->op->begin_s = base_clock_wall_s(&c->node->clock.base);
     c->op->node = c->node->index;
     c->op->epoch = repl_epoch(c->node->repl);
     c->op->generation = c->node->generation;
@@ -688,6 +689,7 @@ void cl_init(struct cl_load *load, struct cluster_world *w, const struct cl_opti
 {
     *load = (struct cl_load){.w = w, .options = *options};
     cm_init(&load->model);
+    load->model.gc_grace_s = load->options.gc_grace_s;
     load->log.schema = cluster_must(base_schema_new());
     load->log.ring = cluster_must(ring_state_new());
     load->clients = cluster_must(calloc(options->clients, sizeof *load->clients));

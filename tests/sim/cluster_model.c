@@ -173,6 +173,7 @@ void cm_end(struct cm_model *m, struct cm_op *op, enum cm_outcome outcome, int r
     op->rc = rc;
     op->end = ++m->tick;
     op->end_epoch = m->epoch;
+    op->end_s = m->latest_s;
     m->acked += outcome == CM_ACKED;
     m->unknown += outcome == CM_UNKNOWN;
     m->refused += outcome == CM_REFUSED;
@@ -393,6 +394,24 @@ static bool may_be_gone(const struct judge *j)
     return false;
 }
 
+/* Returns true if a tombstone or an expired value at or above the least version may have been
+ * purged before `late` was stored. It then cannot shadow `late`, whatever their timestamps are. */
+static bool may_be_purged_before(const struct judge *j, const struct cm_op *late)
+{
+    const struct cm_model *m = j->model;
+    const int64_t stored_s = late->end ? late->end_s : m->latest_s;
+    if (!m->gc_grace_s)
+        return false;
+    for (const struct cm_write *w = j->table->partitions[j->partition].writes; w; w = w->next) {
+        struct effect e = effect_of(w, j->atom);
+        if (e.any && w->op->outcome != CM_REFUSED && compare(&e, &j->least) >= 0 &&
+            (!late->end || w->op->begin < late->end) && is_gone(&e, stored_s) &&
+            w->op->begin_s < stored_s - m->gc_grace_s)
+            return true;
+    }
+    return false;
+}
+
 static void note_seen(struct cm_model *m, struct judge *j, const struct cm_write *w)
 {
     struct cm_partition *p = (struct cm_partition *)&j->table->partitions[j->partition];
@@ -440,7 +459,7 @@ static bool check_atom(struct cm_model *m, struct judge *j, const struct cm_obse
         return complain(j, complaint, "it survived a TRUNCATE", o);
     if (is_gone(&e, j->read->now_s))
         return complain(j, complaint, "it has expired", o);
-    if (j->least.any && compare(&e, &j->least) < 0)
+    if (j->least.any && compare(&e, &j->least) < 0 && !may_be_purged_before(j, found->op))
         return complain(j, complaint, "it is old", o);
     if (!j->read->look && !j->read->given_up)
         note_seen(m, j, found);

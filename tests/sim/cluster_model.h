@@ -64,6 +64,8 @@ struct cm_op { /* one request: one or more mutations */
     uint64_t number, begin, end; /* ticks; end 0: not over */
     /* The coordinator's epoch at the beginning, and the newest epoch of any node at the end. */
     uint64_t epoch, end_epoch;
+    /* The coordinator's wall clock at the beginning, and the model's latest_s at the end. */
+    int64_t begin_s, end_s;
     enum cm_outcome outcome;
     struct cm_strength strength;
     bool logged; /* all of it or nothing, in the end */
@@ -124,6 +126,7 @@ struct cm_model {
     /* the latest that any wall clock has shown: what has expired there may be a tombstone
      * everywhere */
     int64_t latest_s;
+    int32_t gc_grace_s; /* of all tables; 0: no tombstone is purged during the run */
     /* when a new group was formed without some members; 0: never. What was written before is there
      * if more replicas acknowledged it than went with them, and for sure only when all replicas
      * were compared since. */

@@ -123,6 +123,8 @@ static const struct {
     {3485, SCENE_DRAWN},
     /* A departing replica alone acknowledged a write at ANY (replication/write/plan.c). */
     {465, SCENE_DRAWN},
+    /* The checker expected a purged value to shadow a later write with a lower timestamp. */
+    {869, SCENE_DRAWN},
 };
 
 struct run {
