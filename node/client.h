@@ -216,6 +216,7 @@ void node_txn_end(struct node_session *session); /* after apply: forget; before:
 /* 'logged' (atomic, the default) or 'unlogged': writes are streamed out as they come. */
 BASE_MUST int node_session_set_batch(struct node_session *session, bool unlogged,
                                      struct base_err *err);
+/* Returns true in unlogged mode, unless the transaction has read a transactional table. */
 bool node_session_batch_unlogged(const struct node_session *session);
 
 /* Administration. */

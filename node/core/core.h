@@ -390,7 +390,8 @@ struct nodei_txn {
     int64_t guarded_since_us; /* a timestamp taken when the first guard was added */
     bool guards_are_local;    /* every guarded insert asked for LOCAL_SERIAL */
     struct nodei_tally tally;
-    bool aborted; /* a write was rejected: the transaction can only be rolled back */
+    uint64_t read_shift_us; /* while a read is opened: added to the buffered timestamps */
+    bool aborted;           /* a write was rejected: the transaction can only be rolled back */
 };
 
 struct node_session {

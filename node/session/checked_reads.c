@@ -400,7 +400,10 @@ int nodei_checked_read(struct node_session *session, const struct base_table *ta
         return base_err_set(err, BASE_E_INVALID,
                             "inside BEGIN a transactional table can be read only by partition "
                             "key: add = or IN on the whole key, or scan before BEGIN");
-    int rc = open_reads(session, err);
+    /* From its first read on, a transaction is atomic even in unlogged mode. */
+    int rc = node_session_batch_unlogged(session) ? node_txn_apply(session, err) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = open_reads(session, err);
     if (rc != BASE_OK)
         return rc;
     base_buf_init(page, PAGE_MAX);

@@ -143,13 +143,15 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
     BASE_ASSERT(what->mutation_count == 1 && session->txn.open);
     decode_target(what->mutations, node_now_s(session->node), &target);
     if (scope != NODE_INSERT_IN_TRANSACTION && !nodei_has_checked_reads(session) &&
-        session->txn.count == 0 && (scope == NODE_INSERT_ONLY_ROW || session->unlogged))
+        session->txn.count == 0 &&
+        (scope == NODE_INSERT_ONLY_ROW || node_session_batch_unlogged(session)))
         return write_if_absent(session, table, &target, what->consistency, what->local_serial, err);
     int rc = check_absent(session, table, &target, what->consistency, err);
     if (rc != BASE_OK)
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
-    if (scope == NODE_INSERT_IN_TRANSACTION || table->options.transactional || session->unlogged)
+    if (scope == NODE_INSERT_IN_TRANSACTION || table->options.transactional ||
+        node_session_batch_unlogged(session))
         return nodei_write_above_stored(session, table, what, err);
     return write_with_guard(session, table, what, &target, err);
 }

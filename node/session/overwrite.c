@@ -262,28 +262,80 @@ static int take_times(struct base_source *source, int64_t *oldest, int64_t *newe
     return rc;
 }
 
+/* Sets *oldest to the least timestamp of the buffered writes that `cmd` reads, or to INT64_MAX. */
+static int find_oldest_buffered(struct node_session *session, const struct base_read *cmd,
+                                int64_t *oldest, struct base_err *err)
+{
+    struct base_source *source;
+    int64_t unused;
+    *oldest = INT64_MAX;
+    const int rc = nodei_txn_source(session, cmd, &source, err);
+    return rc == BASE_OK && source ? take_times(source, oldest, &unused, err) : rc;
+}
+
+static uint64_t compute_shift(int64_t own_oldest, int64_t stored_newest)
+{
+    return stored_newest < own_oldest ? 0 : (uint64_t)stored_newest - (uint64_t)own_oldest + 1;
+}
+
 int nodei_txn_source_above(struct node_session *session, const struct base_read *cmd,
                            struct base_slice page, struct base_source **out, struct base_err *err)
 {
     struct base_source *source;
-    int64_t own_oldest = INT64_MAX, stored_newest = BASE_TS_NONE, unused;
+    int64_t own_oldest, stored_newest = BASE_TS_NONE, unused;
     *out = NULL;
-    int rc = nodei_txn_source(session, cmd, &source, err);
-    if (rc != BASE_OK || !source)
+    int rc = find_oldest_buffered(session, cmd, &own_oldest, err);
+    if (rc != BASE_OK || own_oldest == INT64_MAX)
         return rc;
-    rc = take_times(source, &own_oldest, &unused, err);
-    if (rc == BASE_OK)
-        rc = repl_page_source(page, cmd->reversed, NULL, &source, err);
+    rc = repl_page_source(page, cmd->reversed, NULL, &source, err);
     if (rc == BASE_OK)
         rc = take_times(source, &unused, &stored_newest, err);
+    session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);
     if (rc == BASE_OK)
         rc = nodei_txn_source(session, cmd, out, err);
-    if (rc != BASE_OK || stored_newest < own_oldest)
-        return rc;
-    rc = base_overwrite_shift(out, (uint64_t)stored_newest - (uint64_t)own_oldest + 1);
-    if (rc != BASE_OK) {
-        (*out)->ops->close(*out);
-        *out = NULL;
-    }
-    return describe_failure(rc, err);
+    session->txn.read_shift_us = 0;
+    return rc;
+}
+
+/* Sets *newest to the greatest stored timestamp in the rows and ranges that `cmd` names. */
+static int find_newest_stored(struct node_session *session, const struct base_table *table,
+                              const struct base_read *cmd, int consistency, int64_t *newest,
+                              struct base_err *err)
+{
+    struct base_read unlimited = BASE_READ_INIT;
+    struct nodei_stream stream = {.raw = true};
+    int64_t unused;
+    unlimited.table_id = cmd->table_id;
+    unlimited.epoch = cmd->epoch;
+    unlimited.pkey = cmd->pkey;
+    unlimited.slices = cmd->slices;
+    unlimited.now_s = cmd->now_s;
+    const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
+    int rc = session->node->backend->read(session, table, &unlimited, consistency, &stream, err);
+    if (rc == BASE_OK)
+        rc = base_overwrite_find_times(stream.source, &unused, newest, err);
+    if (stream.source)
+        stream.source->ops->close(stream.source);
+    nodei_pages_free(stream.pages);
+    nodei_txn_resume(session, suspended);
+    return rc;
+}
+
+int nodei_read_ordinary(struct node_session *session, const struct base_table *table,
+                        struct base_read *cmd, int consistency, struct nodei_stream *stream,
+                        struct base_err *err)
+{
+    struct nodei_txn *txn = &session->txn;
+    const struct nodei_backend *backend = session->node->backend;
+    int64_t own_oldest = INT64_MAX, stored_newest = BASE_TS_NONE;
+    int rc = BASE_OK;
+    if (backend->transact && (txn->tally.transactional || nodei_has_checked_reads(session)))
+        rc = find_oldest_buffered(session, cmd, &own_oldest, err);
+    if (rc == BASE_OK && own_oldest != INT64_MAX)
+        rc = find_newest_stored(session, table, cmd, consistency, &stored_newest, err);
+    txn->read_shift_us = compute_shift(own_oldest, stored_newest);
+    if (rc == BASE_OK)
+        rc = backend->read(session, table, cmd, consistency, stream, err);
+    txn->read_shift_us = 0;
+    return rc;
 }

@@ -129,6 +129,8 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
         read->checked = rc == BASE_OK;
         return rc;
     }
+    if (BASE_UNLIKELY(session->txn.count > 0))
+        return nodei_read_ordinary(session, table, &read->cmd, consistency, &read->stream, err);
     return backend->read(session, table, &read->cmd, consistency, &read->stream, err);
 }
 

@@ -106,6 +106,14 @@ BASE_MUST int nodei_txn_source_above(struct node_session *session, const struct 
                                      struct base_slice page, struct base_source **out,
                                      struct base_err *err);
 
+/* Opens the backend's read of an ordinary table. In a transaction that has used a transactional
+ * table, the buffered writes win against the stored rows, as they will at commit. That costs a
+ * second read if `cmd` covers any of them. */
+struct nodei_stream;
+BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct base_table *table,
+                                  struct base_read *cmd, int consistency,
+                                  struct nodei_stream *stream, struct base_err *err);
+
 /* What a transaction of SQL has read of transactional tables (checked_reads.c). */
 
 /* Tells the session's owner that the table is about to be accessed, if it is transactional. Sets

@@ -17,6 +17,7 @@
  *     node_txn_end clears `aborted`. */
 #include "base/consistency.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 #include "base/schema/schema.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
@@ -127,12 +128,12 @@ static int apply(struct node_session *session, struct base_err *err)
     struct nodei_txn *txn = &session->txn;
     if (txn->count == 0)
         return BASE_OK;
-    const struct base_write what = {.mutations = txn->first ? txn->first_mutations
-                                                            : base_buf_view(&txn->buf),
-                                    .bytes = txn->first,
-                                    .mutation_count = txn->count,
-                                    .consistency = txn->consistency,
-                                    .logged = !session->unlogged && txn->count > 1};
+    const struct base_write what = {
+        .mutations = txn->first ? txn->first_mutations : base_buf_view(&txn->buf),
+        .bytes = txn->first,
+        .mutation_count = txn->count,
+        .consistency = txn->consistency,
+        .logged = !node_session_batch_unlogged(session) && txn->count > 1};
     const int rc = txn->guard_count ? nodei_write_guarded(session, &what, err)
                                     : nodei_write_unguarded(session, &what, err);
     if (rc == BASE_OK)
@@ -221,7 +222,7 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     if (rc != BASE_OK)
         return nodei_reject_write(session, rc, err);
     bool whole = !txn->open;
-    if (!whole && session->unlogged) {
+    if (!whole && node_session_batch_unlogged(session)) {
         size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
         if (txn->buf.len + what->mutations.len > chunk)
             rc = apply(session, err);
@@ -422,7 +423,7 @@ int node_session_set_batch(struct node_session *session, bool unlogged, struct b
 
 bool node_session_batch_unlogged(const struct node_session *session)
 {
-    return session->unlogged;
+    return session->unlogged && !nodei_has_checked_reads(session);
 }
 
 /* Reading one's own writes. */
@@ -464,7 +465,7 @@ int nodei_txn_source(struct node_session *session, const struct base_read *cmd,
     *out = NULL;
     if (txn->count == 0)
         return BASE_OK;
-    if (session->unlogged)
+    if (node_session_batch_unlogged(session))
         return apply(session, err);
     if (take_first(txn) != BASE_OK)
         return base_err_no_memory(err, "read the transaction's writes");
@@ -476,5 +477,11 @@ int nodei_txn_source(struct node_session *session, const struct base_read *cmd,
     int rc = catch_up(txn, err);
     if (rc == BASE_OK)
         rc = lsm_overlay_read(txn->overlay, cmd, out, err);
+    if (rc == BASE_OK && *out && txn->read_shift_us &&
+        base_overwrite_shift(out, txn->read_shift_us) != BASE_OK) {
+        (*out)->ops->close(*out);
+        *out = NULL;
+        rc = base_err_no_memory(err, NULL);
+    }
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "read the transaction's writes");
 }

@@ -109,6 +109,14 @@ int64_t base_overwrite_find_drop_time(const struct base_table *table, uint32_t c
     return newest;
 }
 
+static bool is_dropped(const struct base_table *table, uint32_t column)
+{
+    for (size_t i = 0; table && i < table->dropped_count; i++)
+        if (table->dropped[i].id == column)
+            return !base_table_column_by_id(table, column);
+    return false;
+}
+
 static int raise_cells(struct raise *r, const struct base_row *row, const struct base_row *stored,
                        int64_t row_floor_us, struct base_row_builder *out)
 {
@@ -125,6 +133,8 @@ static int raise_cells(struct raise *r, const struct base_row *row, const struct
         const enum kind kind = cell.flags & BASE_CELL_COMPLEX_DELETION ? KIND_DELETION
                                : cell.flags & BASE_CELL_DEAD           ? KIND_DEAD_CELL
                                                                        : KIND_VALUE;
+        if (is_dropped(r->rule->table, cell.column))
+            continue; /* raised above the DROP, it would return with the column */
         if (cell.column != column) {
             floor_us = max_time(row_floor_us, seek_column(&cursor, cell.column));
             floor_us =
