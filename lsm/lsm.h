@@ -94,7 +94,7 @@ BASE_MUST int lsm_table_alter(struct lsm_table *table, const struct lsm_table_de
 BASE_MUST int lsm_table_drop(struct lsm_store *store, struct lsm_table *table,
                              struct base_err *err);
 /* Remove all data written before now: flush nothing, forget memtables and SSTables. Durable on
- * return. */
+ * return. Returns STOPPED if the commit log has stopped; repeat the call after a restart. */
 BASE_MUST int lsm_table_truncate(struct lsm_table *table, struct base_err *err);
 /* Suspends a table whose truncation has failed, or resumes it. A suspended table reads as empty.
  * Writes, imports, exports and reads with extra sources fail with NOSPACE. The state is not

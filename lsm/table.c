@@ -512,6 +512,9 @@ static int truncate_locked(struct lsm_table *table, struct base_buf *edit, struc
     lsmi_unlock_exclusive(store);
     if (rc != BASE_OK || !next)
         rc = base_err_set(err, rc != BASE_OK ? rc : BASE_E_NOMEM, "out of memory");
+    /* The write that stopped the log may lie at or after `upto`, where a replay would find it. */
+    if (rc == BASE_OK && store->replayed)
+        rc = lsmi_log_usable(store->log, err);
     /* A power cut gives positions behind the log's durable end to other records: `upto` must not be
      * there. */
     if (rc == BASE_OK && store->replayed)

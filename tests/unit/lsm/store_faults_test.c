@@ -136,6 +136,30 @@ START_TEST(test_failed_sync_stops)
 }
 END_TEST
 
+/* A write that failed with an I/O error may be in the log all the same. It fails at its record, at
+ * its sync, or at the mark that follows the sync. */
+START_TEST(test_failed_write_does_not_survive_truncate)
+{
+    struct store_tables w;
+    store_tables_init(&w, 5);
+    w.s.options.sync = LSM_SYNC_BATCH;
+    store_tables_open(&w);
+    ck_ok(store_write(&w, STORE_T2, 1, 1, "other", LSM_DURABLE_LOG), w.s.err);
+    sim_fs_fail(w.s.fs, SIM_FS_WRITE | SIM_FS_SYNC, (uint64_t)_i, 1, BASE_E_IO);
+    ck_assert_int_eq(store_write(&w, STORE_T1, 2, 1, "unknown", LSM_DURABLE_LOG), BASE_E_IO);
+    sim_fs_clear_faults(w.s.fs);
+    ck_fails(lsm_table_truncate(w.table, &w.s.err), BASE_E_STOPPED, w.s.err);
+    store_tables_die(&w, false);
+    store_tables_open(&w);
+    ck_ok(lsm_table_truncate(w.table, &w.s.err), w.s.err);
+    store_tables_die(&w, false);
+    store_tables_open(&w);
+    ck_assert_uint_eq(store_count(&w, w.table), 0);
+    store_tables_close(&w, 0);
+    store_tables_fini(&w);
+}
+END_TEST
+
 struct said {
     struct base_log log;
     unsigned full, again;
@@ -277,6 +301,7 @@ int main(void)
     tcase_add_loop_test(tc, test_power_cut, 0, 2);
     tcase_add_test(tc, test_kill);
     tcase_add_test(tc, test_failed_sync_stops);
+    tcase_add_loop_test(tc, test_failed_write_does_not_survive_truncate, 0, 3);
     tcase_add_test(tc, test_compaction_resumes_after_read_error);
     tcase_add_test(tc, test_no_space);
     tcase_add_test(tc, test_failing_flush);
