@@ -125,6 +125,10 @@ static const struct {
     {465, SCENE_DRAWN},
     /* The checker expected a purged value to shadow a later write with a lower timestamp. */
     {869, SCENE_DRAWN},
+    /* A write that had stopped the commit log was replayed after a TRUNCATE (lsm/table.c). */
+    {4867, SCENE_DRAWN},
+    /* A restarted source reused an export number and sent another table's blocks (lsm/store.c). */
+    {1516, SCENE_DRAWN},
 };
 
 struct run {

@@ -115,6 +115,22 @@ START_TEST(test_a_range_arrives)
 }
 END_TEST
 
+/* A receiver may repeat a request after the source has restarted and opened other exports. */
+START_TEST(test_export_number_is_not_reused_after_restart)
+{
+    struct store_tables a;
+    store_tables_init(&a, 1);
+    fill(&a);
+    const uint64_t before = open_export(&a, &half);
+    store_tables_die(&a, false);
+    sim_clock_advance(&a.s.clock, 1000000);
+    store_tables_open(&a);
+    ck_assert_uint_ne(open_export(&a, &everything), before);
+    store_tables_close(&a, 0);
+    store_tables_fini(&a);
+}
+END_TEST
+
 /* The importer's power goes at any change of its disk: all is there or nothing, and no file is
  * left. True: it went. */
 static bool cut_round(uint64_t cut, struct store_tables *a)
@@ -238,6 +254,7 @@ int main(void)
     TCase *tc = tcase_create("all");
     tcase_set_timeout(tc, 120);
     tcase_add_loop_test(tc, test_a_range_arrives, 0, 2);
+    tcase_add_test(tc, test_export_number_is_not_reused_after_restart);
     tcase_add_test(tc, test_power_cut);
     tcase_add_loop_test(tc, test_disk_fails, 0, 2);
     tcase_add_test(tc, test_truncated_and_dropped);
