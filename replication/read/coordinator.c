@@ -195,6 +195,20 @@ int repli_read_plan(struct repl *repl, const struct base_table *table, int consi
     return repli_need_of(repl, *placement, consistency, false, need, err);
 }
 
+void repli_limit_repair_need(const struct repl *repl, const struct repl_read *read,
+                             const struct ring_placement *placement, const struct ring_range *range,
+                             struct repli_need *need)
+{
+    unsigned replicas = 0;
+    if (!read->repair_bytes)
+        return;
+    for (uint16_t i = 0; i < range->read.count; i++)
+        replicas +=
+            repli_counts(repl, need, placement, range, &range->read, range->read.members[i]);
+    if (replicas && replicas < need->required)
+        need->required = replicas;
+}
+
 static bool keep_position(struct read_state *s, struct base_slice pkey, struct base_slice ckey,
                           uint64_t partition_rows)
 {
@@ -233,6 +247,7 @@ static int partition_plan(struct read_state *s)
         return rc;
     const struct ring_range *range =
         ring_placement_find(placement, base_token_get(read->cmd->pkey.data));
+    repli_limit_repair_need(repl, read, placement, range, &need);
     rc = repli_check_alive(repl, &need, placement, range, false, &read->outcome);
     if (rc != BASE_OK)
         return rc;

@@ -202,6 +202,7 @@ static int plan(struct slot *slot)
         return rc;
     const struct ring_range *at = ring_placement_find(placement, slot->after + 1),
                             *end = placement->ranges + placement->range_count;
+    repli_limit_repair_need(repl, range->read, placement, at, &need);
     if (!range->read->dc_count &&
         (rc = repli_check_alive(repl, &need, placement, at, false, outcome)) != BASE_OK)
         return rc;

@@ -295,5 +295,10 @@ struct repli_reads {
 BASE_MUST int repli_read_plan(struct repl *repl, const struct base_table *table, int consistency,
                               const struct ring_placement **placement, struct repli_need *need,
                               struct base_err *err);
+/* If `read` belongs to a repair, lowers `need` to the number of replicas that the range has. That
+ * is below the replication factor if the cluster has too few members. */
+void repli_limit_repair_need(const struct repl *repl, const struct repl_read *read,
+                             const struct ring_placement *placement, const struct ring_range *range,
+                             struct repli_need *need);
 
 #endif

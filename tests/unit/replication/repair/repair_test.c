@@ -252,6 +252,27 @@ static uint64_t tombstones(size_t node)
     return stats.tombstone_count;
 }
 
+/* The replication factor exceeds the number of members. Clients cannot use ALL, but manual and
+ * automatic repair compare the replicas that exist, and still need every one of them. */
+START_TEST(fewer_members_than_the_replication_factor)
+{
+    wt_init(&(struct wt_options){.nodes = 2, .rf = 3, .tune = often});
+    wt_start_all();
+    ck_assert_int_eq(wt_put(0, 1, 1, "x", BASE_CL_ALL), BASE_E_UNAVAILABLE);
+    cluster_node_kill(&w.nodes[1], false);
+    wt_settle();
+    put(0, 1, "x", BASE_CL_ONE);
+    ck_assert_int_eq(repair(0, false).outcome.rc, BASE_E_UNAVAILABLE);
+    wt_start(1);
+    wt_settle();
+    ck_assert_int_eq(repair(0, false).outcome.rc, BASE_OK);
+    ck_assert_str_eq(wt_get(1, 1, 1), "x");
+    cluster_run(&w, 900 * CLUSTER_S);
+    ck_assert_int_gt(ring_repaired_s(repl_ring(w.nodes[0].repl)), 0);
+    wt_end();
+}
+END_TEST
+
 /* gc_grace is long over, and a deletion stays: somebody has not seen it. When he has, it goes. */
 START_TEST(forgotten_when_all_know)
 {
@@ -430,6 +451,7 @@ int main(void)
     tcase_add_test(tcase, cancelled);
     tcase_add_test(tcase, again);
     tcase_add_test(tcase, full);
+    tcase_add_test(tcase, fewer_members_than_the_replication_factor);
     tcase_add_test(tcase, forgotten_when_all_know);
     tcase_add_loop_test(tcase, left_out, 0, 8);
     tcase_add_test(tcase, data_centre_was_away);

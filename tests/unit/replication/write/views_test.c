@@ -449,9 +449,9 @@ static void lose_base_rows(void)
  * rows before it learns of that. */
 START_TEST(repair_deletes_superseded_rows)
 {
-    copies = NODES;
     without_hints = vl.no_ttl = true;
     for (seed = 1; seed <= scale_rounds(10); seed++) {
+        copies = NODES + seed % 2; /* the factor may exceed the number of members */
         begin(0, false);
         write_many(false);
         settle();
