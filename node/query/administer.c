@@ -16,12 +16,16 @@
 struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
                                      const struct base_schema *schema)
 {
+    /* Reads and internal statements come here too, so an unconfirmed clock must not advance the
+     * node's timestamps. A DROP or TRUNCATE still needs a time that follows every earlier write. */
+    const int64_t sequence_us = nodei_take_sequence(node);
+    const int64_t wall_us = base_clock_wall(node->clock).us;
     return (struct cql_context){
         .schema = schema,
         .system = nodei_system_schema(),
         .keyspace = base_slice_str(keyspace),
         .new_id = nodei_uuid_v4(nodei_random(node)),
-        .now_us = node_timestamp(node),
+        .now_us = sequence_us > wall_us ? sequence_us : wall_us,
     };
 }
 

@@ -179,7 +179,7 @@ static void forget_done(struct repl_store_op *store_op)
 /* False: out of memory; it is tried again with the batch's replay. */
 static bool forget_add(struct repl *repl, struct forgetting *f, struct repli_kept *kept)
 {
-    struct base_deletion deletion = {repl->ports.timestamp(repl->ports.ctx), repli_now_s(repl)};
+    struct base_deletion deletion = {repli_take_sequence(repl), repli_now_s(repl)};
     struct base_buf pkey;
     BASE_ASSERT(!kept->busy && kept->stored);
     base_buf_init(&pkey, REPLI_KEPT_PKEY_MAX);
@@ -251,9 +251,9 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
     if (rc == BASE_OK)
         rc = base_pkey_put(base_slice(head, ID_LEN), &pkey);
     if (rc == BASE_OK) /* our own time: a deletion that we make later is later */
-        rc = repli_internal_row_put(
-            out, repl_batches_table_id, base_buf_view(&pkey), base_slice(repli_kept_ckey, 1),
-            repl->ports.timestamp(repl->ports.ctx), 0, base_buf_view(&value));
+        rc = repli_internal_row_put(out, repl_batches_table_id, base_buf_view(&pkey),
+                                    base_slice(repli_kept_ckey, 1), repli_take_sequence(repl), 0,
+                                    base_buf_view(&value));
     base_buf_fini(&value);
     base_buf_fini(&pkey);
     if (rc == BASE_OK) {

@@ -153,7 +153,7 @@ static int put_deletion(struct repl *repl, struct repli_hint_host *host, int64_t
     struct base_range_deletion range = {
         .lo = base_slice(&first, 1),
         .hi = base_slice(hi, sizeof hi),
-        .deletion = {repl->ports.timestamp(repl->ports.ctx), repli_now_s(repl)},
+        .deletion = {repli_take_sequence(repl), repli_now_s(repl)},
     };
     base_buf_reset(out);
     return base_mutation_put(out, repl_hints_table_id, base_slice(host->pkey, host->pkey_len),
