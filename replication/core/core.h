@@ -217,7 +217,7 @@ struct repl {
     /* replication/gossip/clocks.c: the cluster's time less our monotonic clock, and what our wall
      * clock is ahead of it; a guest's contact's, for a member only when it was told of */
     int64_t cluster_wall_us, clock_ahead_us;
-    bool has_all_clocks;  /* cluster_wall_us counts every member that is or may be up */
+    bool has_all_clocks;  /* cluster_wall_us counts all live members, or a majority that agrees */
     int64_t reference_us; /* base/timestamp/trusted_time.h */
     uint64_t disputed_ns; /* since when it is contradicted, or 0; a guest: when it last was */
     struct repli_clock own_clock;

@@ -12,8 +12,8 @@
  *  2. Who is wrong says the median of all living members, ourselves among them; of two in the
  *     middle the one nearer to our own clock. So one that is wrong stops itself alone; and where
  *     nobody can tell (two members) nobody is stopped.
- *  3. Guests are told the cluster's time, not their contact's. A contact that has not
- *     measured all live members reports no time.
+ *  3. Guests are told the cluster's time, not their contact's. A contact reports no time until
+ *     it has measured all live members, or a majority that agrees.
  *  4. The median becomes the reference of trusted time once a peer has confirmed it. While our
  *     clock or the median contradicts the reference, the reference is disputed: every round asks
  *     all peers, a measurement from before the dispute counts for the reference, and the reference
@@ -160,6 +160,21 @@ static struct median take_median(const struct repl *repl, int64_t own)
     return (struct median){median, prefers_reference || (count > 1 && !is_split)};
 }
 
+/* Returns whether the members that have not been measured yet could not change the median. */
+static bool has_enough_clocks(const struct repl *repl, int64_t median_us)
+{
+    const struct repli_gossip *gossip = repl->gossip;
+    size_t agreeing = 0, missing = 0;
+    for (size_t i = 0; i < gossip->count; i++) {
+        const struct repli_gossip_peer *peer = gossip->peers[i];
+        if (peer->self || (peer->alive && peer->clock.known))
+            agreeing += !disagree(repl, peer->self ? own_us(repl) : peer->clock.wall_us, median_us);
+        else
+            missing += repl_is_alive(repl, peer->host_id);
+    }
+    return missing == 0 || agreeing > gossip->count / 2;
+}
+
 static void update_reference(struct repl *repl)
 {
     const int64_t own = own_us(repl);
@@ -175,6 +190,7 @@ static void update_reference(struct repl *repl)
         median.is_confirmed || (!repl->disputed_ns && base_reference_is_known(repl->reference_us));
     set_reference(repl, is_trusted ? median.us : BASE_REFERENCE_UNCONFIRMED);
     judge_self(repl, median.us);
+    repl->has_all_clocks = has_enough_clocks(repl, median.us);
 }
 
 void repli_clocks_on_members(struct repl *repl)
@@ -200,13 +216,6 @@ void repli_clocks_judge(struct repl *repl)
     if (gossip->count <= 1 || (gossip->count > OFTEN_MEMBERS && gossip->own.version % 8))
         return;
     update_reference(repl);
-    repl->has_all_clocks = true;
-    for (size_t i = 0; i < gossip->count; i++) {
-        const struct repli_gossip_peer *peer = gossip->peers[i];
-        if (!peer->self && !(peer->alive && peer->clock.known) &&
-            repl_is_alive(repl, peer->host_id))
-            repl->has_all_clocks = false;
-    }
     for (size_t i = 0; i < gossip->count; i++) {
         struct repli_gossip_peer *peer = gossip->peers[i];
         int member =

@@ -3,8 +3,8 @@
  * put to a contact (META_PROPOSE).
  *
  * Invariants:
- *  1. Ready (stage MEMBER) once a snapshot of a cluster and one liveness report are there; it stays
- *     so.
+ *  1. Ready (stage MEMBER) once a snapshot of a cluster and one liveness report are there, and the
+ *     cluster's time has been measured (docs/decisions/0053); it stays so.
  *  2. Nothing is asked while nobody uses the guest and all members live: liveness is asked for when
  *     a request begins and the last report is older than LIVENESS_NS, entries when a reply told of
  *     an epoch beyond ours. Until it is ready it keeps asking, and while somebody is said to be
@@ -29,6 +29,7 @@
 #define RENEWAL_TIMEOUT_NS UINT64_C(250000000) /* statements wait: try another contact soon */
 #define LIVENESS_NS UINT64_C(1000000000)
 #define POLL_NS UINT64_C(2000000000)
+#define CLOCK_POLL_NS UINT64_C(50000000)
 #define WAIT_MIN_NS UINT64_C(20000000)
 #define WAIT_MAX_NS UINT64_C(2000000000)
 #define ATTEMPTS_MAX 16u /* of one wish, once it is ready */
@@ -210,6 +211,12 @@ static void became_ready(struct repl *repl)
         repli_timer_arm_after(repl, &g->poll, POLL_NS); /* the members may change */
         if (repl->ports.changed)
             repl->ports.changed(repl->ports.ctx);
+        return;
+    }
+    if (repl->config.clock_fail_ns && !repl->own_clock.known) {
+        describe(repl, "waiting for the contact to measure the cluster's time");
+        g->liveness_wanted = true;
+        repli_timer_arm_after(repl, &g->timer, CLOCK_POLL_NS);
         return;
     }
     g->ready = true;

@@ -127,6 +127,29 @@ START_TEST(a_contact_with_a_wrong_clock_restarts)
 }
 END_TEST
 
+/* The contact has just started and reports no time at first. It is alone in the first run, and
+ * has one of its two peers in the second. */
+START_TEST(a_new_guest_waits_for_the_clusters_time)
+{
+    struct base_err err;
+    struct cluster_node *guest;
+    begin(3, 1);
+    guest = &lw.w.nodes[3];
+    for (size_t node = 0; node < 4; node++)
+        cluster_node_kill(&lw.w.nodes[node], false);
+    sim_clock_jump_wall(&guest->clock, 3600 * SECOND);
+    ck_assert(cluster_node_start(&lw.w.nodes[0], &err) && cluster_node_start(guest, &err));
+    if (_i)
+        ck_assert(cluster_node_start(&lw.w.nodes[1], &err));
+    for (int i = 0; repl_stage(guest->repl) != REPL_MEMBER; i++) {
+        ck_assert_int_lt(i, _i ? 150 : 500);
+        cluster_run(&lw.w, 10 * CLUSTER_MS);
+    }
+    ck_assert(!may_write(3));
+    log_world_end();
+}
+END_TEST
+
 /* Returns how many seconds a node's trusted time is ahead of the system clock of `other`. */
 static int64_t get_trusted_offset_s(size_t node, size_t other)
 {
@@ -208,6 +231,7 @@ int main(void)
     tcase_add_test(tc, of_two);
     tcase_add_test(tc, a_guest);
     tcase_add_test(tc, a_contact_with_a_wrong_clock_restarts);
+    tcase_add_loop_test(tc, a_new_guest_waits_for_the_clusters_time, 0, 2);
     tcase_add_test(tc, a_step_never_shows_in_trusted_time);
     tcase_add_test(tc, some_node_always_writes);
     tcase_add_loop_test(tc, clocks_that_step_together_are_trusted, 0, 4);
