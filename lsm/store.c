@@ -276,8 +276,10 @@ int lsm_open(const struct lsm_options *options, struct lsm_store **out, struct b
     if (!store)
         return base_err_no_memory(err, "open store");
     /* Peers may still use the export numbers of an earlier process, which must not name another
-     * export now. A store opens far fewer than one transfer per microsecond. */
-    store->last_transfer = (uint64_t)base_clock_wall(options->clock).us;
+     * export now. A store opens far fewer than one transfer per microsecond. Neither clock suffices
+     * alone: the wall clock reads 0 until peers confirm it, and the other restarts at a reboot. */
+    store->last_transfer =
+        (uint64_t)base_clock_wall(options->clock).us + base_clock_mono(options->clock).ns;
     int rc = options->read_only
                  ? lsmi_manifest_open_read_only(options->fs, store->dir, &store->manifest, err)
                  : dirs_make(store, err);

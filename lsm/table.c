@@ -562,9 +562,9 @@ void lsm_table_set_write_error(struct lsm_table *table, int rc)
 {
     if (atomic_load(&table->write_error) == rc)
         return;
-    pthread_rwlock_wrlock(&table->store->switch_lock);
+    lsmi_lock_exclusive(table->store); /* waits for the writes in progress */
     atomic_store(&table->write_error, rc);
-    pthread_rwlock_unlock(&table->store->switch_lock);
+    lsmi_unlock_exclusive(table->store);
 }
 
 void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)

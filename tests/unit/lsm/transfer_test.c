@@ -124,6 +124,7 @@ START_TEST(test_export_number_is_not_reused_after_restart)
     const uint64_t before = open_export(&a, &half);
     store_tables_die(&a, false);
     sim_clock_advance(&a.s.clock, 1000000);
+    sim_clock_jump_wall(&a.s.clock, -1000); /* a starting node reads the same time as before */
     store_tables_open(&a);
     ck_assert_uint_ne(open_export(&a, &everything), before);
     store_tables_close(&a, 0);
