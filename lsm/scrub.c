@@ -103,7 +103,8 @@ static int begin_file(struct pass *pass, struct base_err *err)
     struct lsmi_filter *filter = NULL;
     base_err_clear(&pass->fault);
     int rc = lsmi_sst_open(file->fs, file->path, NULL, &fresh, &pass->fault);
-    if (rc == BASE_OK && fresh->footer.salt != file->footer.salt)
+    if (rc == BASE_OK &&
+        (fresh->footer.salt != file->footer.salt || fresh->info.file_size != file->info.file_size))
         rc = lsmi_sst_corrupt(file, "footer", 0, "it belongs to another SSTable", &pass->fault);
     if (rc == BASE_OK)
         rc = lsmi_sst_read_filter(fresh, &filter, &pass->fault);

@@ -250,7 +250,8 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
     };
     lsmi_sstable_path(store, entry->id, path);
     int rc = lsmi_sst_open(store->options.fs, path, store->cache, out, &cause);
-    if (rc == BASE_OK) {
+    const bool is_intact = rc == BASE_OK;
+    if (is_intact) {
         const struct lsm_sstable_info *info = lsmi_sst_info(*out);
         if (info->id == known.id && info->file_size == known.file_size &&
             base_uuid_equal(info->table_id, known.table_id)) {
@@ -264,7 +265,9 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
     } else if (rc != BASE_E_NOTFOUND && rc != BASE_E_CORRUPT) {
         return base_err_set(err, rc, "%s", cause.text);
     }
-    rc = lsmi_sst_open_stand_in(store->options.fs, path, &known, out, err);
+    /* Nothing is salvaged from an intact file that is not the expected one. The checksums of an
+     * SSTable's own index files would pass, and their entries would become rows. */
+    rc = lsmi_sst_open_stand_in(store->options.fs, path, &known, !is_intact, out, err);
     if (rc != BASE_OK)
         return rc;
     atomic_store(&(*out)->health, LSMI_SUSPECT);

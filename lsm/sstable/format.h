@@ -159,10 +159,11 @@ BASE_MUST int lsmi_sst_open_damaged(struct base_fs *fs, const char *path, struct
                                     struct base_err *err);
 /* Makes a stand-in for an SSTable that is missing or cannot be opened. Sources find nothing in it,
  * but a walk (salvage.h) searches the file for blocks. `known` gives id, table_id, host_id,
- * file_size, token_min and token_max. */
+ * file_size, token_min and token_max.
+ * Without `reads_file` the file counts as missing. */
 BASE_MUST int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
-                                     const struct lsm_sstable_info *known, struct lsm_sstable **out,
-                                     struct base_err *err);
+                                     const struct lsm_sstable_info *known, bool reads_file,
+                                     struct lsm_sstable **out, struct base_err *err);
 /* Returns the salt of the SSTable with this table_id, host_id and id. */
 uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info);
 /* Notifies the owner that the tokens [first, last] cannot be read, or, with first > last, of a

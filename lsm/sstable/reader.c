@@ -322,16 +322,17 @@ int lsmi_sst_open_damaged(struct base_fs *fs, const char *path, struct lsm_sstab
 }
 
 int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
-                           const struct lsm_sstable_info *known, struct lsm_sstable **out,
-                           struct base_err *err)
+                           const struct lsm_sstable_info *known, bool reads_file,
+                           struct lsm_sstable **out, struct base_err *err)
 {
     struct lsm_sstable *sst = sst_new(fs, path);
     *out = NULL;
     if (!sst)
         return base_err_no_memory(err, path);
     sst->root = lsmi_block_new(0);
-    int rc = sst->root ? base_fs_open(fs, path, BASE_OPEN_READ, &sst->file, err)
-                       : base_err_no_memory(err, path);
+    int rc = sst->root ? BASE_OK : base_err_no_memory(err, path);
+    if (rc == BASE_OK && reads_file)
+        rc = base_fs_open(fs, path, BASE_OPEN_READ, &sst->file, err);
     if (rc && rc != BASE_E_NOTFOUND) {
         free_sst(sst);
         return rc;
