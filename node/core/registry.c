@@ -40,16 +40,19 @@ static void before_fork(void)
 {
     pthread_mutex_lock(&registry.mutex);
     tell_nodes(NODEI_FORK_BEFORE);
+    nodei_dirlock_before_fork();
 }
 
 static void after_fork_in_parent(void)
 {
+    nodei_dirlock_after_fork();
     tell_nodes(NODEI_FORK_PARENT);
     pthread_mutex_unlock(&registry.mutex);
 }
 
 static void after_fork_in_child(void)
 {
+    nodei_dirlock_after_fork();
     tell_nodes(NODEI_FORK_CHILD);
     /* Who was opening or closing one stayed behind, and whoever waited for that. */
     for (struct node **at = &registry.nodes; *at;) {

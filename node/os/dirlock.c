@@ -11,6 +11,7 @@
  *     its parent's sudden end. */
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -19,6 +20,19 @@
 
 #include "base/err.h"
 #include "node/os/os.h"
+
+/* Held from the opening of a lock file until its descriptor is stored, and across fork(). */
+static pthread_mutex_t opening_mutex = PTHREAD_MUTEX_INITIALIZER;
+
+void nodei_dirlock_before_fork(void)
+{
+    pthread_mutex_lock(&opening_mutex);
+}
+
+void nodei_dirlock_after_fork(void)
+{
+    pthread_mutex_unlock(&opening_mutex);
+}
 
 /* What the file says of its owner: process, kernel, and a number that a far directory's owner
  * counts up (lines). Nothing: the last one ended well. */
@@ -149,8 +163,9 @@ int nodei_dirlock_acquire(const char *dir, bool far, int *fd_out, struct base_er
     if (snprintf(path, sizeof path, "%s/LOCK", dir) >= (int)sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "directory %s: the path is too long", dir);
     for (;;) {
-        /* Told at once: a child that is forked meanwhile closes it. */
+        pthread_mutex_lock(&opening_mutex);
         int fd = *fd_out = nodei_create_file(path, O_NOFOLLOW);
+        pthread_mutex_unlock(&opening_mutex); /* leaves errno alone */
         if (fd < 0)
             return base_err_errno(err, "open", path);
         struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};

@@ -82,6 +82,10 @@ bool nodei_dirlock_beat(int fd);
 #define NODEI_BEATS_MISSED 4
 void nodei_dirlock_release(int fd); /* the owner's */
 void nodei_dirlock_forget(int fd);  /* a forked child's copy: the owner keeps the lock */
+/* Called around fork(), the second one in both processes. They keep a child from inheriting a lock
+ * file whose descriptor has not been stored yet, and which it therefore could not close. */
+void nodei_dirlock_before_fork(void);
+void nodei_dirlock_after_fork(void);
 /* Writes the text that identifies this boot of the kernel, or "unknown" and returns false. */
 #define NODEI_BOOT_ID_SIZE 40
 bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE]);
