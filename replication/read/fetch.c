@@ -245,7 +245,7 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     c->self = repli_is_self(repl, m->host_id);
     c->salvage = at < f->salvage_count;
     c->repair_count = 0;
-    c->repair_failed = c->has_page = c->has_digest = false;
+    c->repair_failed = c->is_repair_target = c->has_page = c->has_digest = false;
     c->rc = BASE_OK;
     c->next = f->contacts;
     f->contacts = c;
@@ -514,9 +514,28 @@ static void begin_repair(struct repli_fetch *f)
     base_trace(f->repl->ports.log, "read: replicas that lack something get it");
     f->failure_rank = 0;
     f->again = true;
-    for (struct repli_contact *c = f->contacts; c; c = c->next)
-        if (c->state == REPLI_CONTACT_ANSWERED && c->repair_count)
+    for (struct repli_contact *c = f->contacts; c; c = c->next) {
+        c->is_repair_target = c->state == REPLI_CONTACT_ANSWERED;
+        if (c->is_repair_target && c->repair_count)
             send_repair(f, c);
+    }
+}
+
+/* Returns a replica whose page was not merged, or NULL: one that was not asked, or else one that
+ * was asked speculatively and was too slow. */
+static struct repli_contact *take_spare_contact(struct repli_fetch *f)
+{
+    if (f->next_member < f->member_count)
+        return next_contact(f);
+    for (struct repli_contact *c = f->contacts; c; c = c->next) {
+        if (c->is_repair_target || (c->state == REPLI_CONTACT_FAILED && c->rc != BASE_E_TIMEOUT))
+            continue;
+        if (c->state == REPLI_CONTACT_PENDING)
+            repli_contact_cancel(f->repl, c);
+        c->has_page = false;
+        return c;
+    }
+    return NULL;
 }
 
 /* A replica cannot take its repair (its disk is full): what was read must be on as many all the
@@ -526,10 +545,11 @@ static bool repair_elsewhere(struct repli_fetch *f)
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
         if (!c->repair_failed)
             continue;
-        struct repli_contact *other = next_contact(f);
+        struct repli_contact *other = take_spare_contact(f);
         if (!other)
             return false;
         c->repair_failed = false;
+        other->is_repair_target = true;
         other->state = REPLI_CONTACT_ANSWERED;
         if (repli_repair_all(f, other, &f->err) != BASE_OK)
             return false;

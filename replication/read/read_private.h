@@ -96,7 +96,8 @@ struct repli_contact {
     uint8_t sums[REPL_PAGE_PARTS * sizeof(uint64_t)]; /* COMPARE */
     struct base_buf repair;                           /* what it lacks: encoded mutations */
     size_t repair_count;
-    bool repair_failed; /* and nobody else has been asked to take it instead */
+    bool is_repair_target; /* its page was merged, or it repairs in the place of another */
+    bool repair_failed;    /* and nobody else has been asked to take it instead */
     struct repli_local_write *local_write;
     struct repli_contact *next;
 };

@@ -132,11 +132,13 @@ END_TEST
  * part, and what was read stays read. */
 START_TEST(a_full_replica_is_replaced_in_a_repair)
 {
+    struct rw_options options = three;
+    options.speculative_retry = _i ? "ALWAYS" : "NONE";
     for (unsigned has = 1; has <= 3; has++)
         for (unsigned full = 0; full < 3; full++)
             for (unsigned wait = 0; wait < 3; wait++) {
                 struct rw_result r;
-                rw_init(&world, &three, 30 + wait);
+                rw_init(&world, &options, 30 + wait);
                 world.pending_percent = wait * 50;
                 rw_put_row(&world, has, 0, 0, "live@3 4=a@3");
                 world.nodes[full].write_rc = BASE_E_NOSPACE;
@@ -148,6 +150,7 @@ START_TEST(a_full_replica_is_replaced_in_a_repair)
                     seen |= r.text.len > 1;
                     rw_result_fini(&r);
                 }
+                rw_run(&world, NULL); /* speculative reads may still be in the stores */
                 rw_fini(&world);
             }
     struct rw_result r; /* of ALL nobody else */
@@ -695,7 +698,7 @@ int main(void)
     tcase_add_test(tc, a_mismatch_is_merged_and_repaired_before_the_answer);
     tcase_add_test(tc, a_serial_read_is_of_one_moment);
     tcase_add_test(tc, a_repair_that_is_not_acknowledged_is_a_timeout);
-    tcase_add_test(tc, a_full_replica_is_replaced_in_a_repair);
+    tcase_add_loop_test(tc, a_full_replica_is_replaced_in_a_repair, 0, 2);
     tcase_add_test(tc, tombstones_win);
     tcase_add_test(tc, no_read_is_short);
     tcase_add_test(tc, a_stale_replica_does_not_pass_a_filter);
