@@ -121,5 +121,5 @@ EXTRA_DIST += tests/sim/cluster_canary.sh
 slow_tests += tests/sim/cluster_more.sh
 dist_check_SCRIPTS += tests/sim/cluster_more.sh
 sanitized_tests_more += tests/sim/cluster_sim
-tests_sim_cluster_sim_SOURCES = tests/sim/cluster_sim.c
+tests_sim_cluster_sim_SOURCES = tests/sim/cluster_sim.c tests/sim/cluster_seeds.h
 tests_sim_cluster_sim_LDADD = $(CLUSTER_LIBS)
