@@ -1,7 +1,7 @@
 /* Per-logger levels and message formatting.
  *
- * `asked` holds the explicitly set levels, and `levels` the effective ones. A subdirectory without
- * a level inherits its module's, and a module inherits ROOT's. Threads that set levels concurrently
+ * `asked` holds the explicitly set levels, and `levels` the effective ones. A logger without
+ * a level inherits its parent's (BASE_LOG_PARTS). Threads that set levels concurrently
  * each recompute `levels`, and repeat that until they see no further change. */
 #include "base/log.h"
 
@@ -13,9 +13,22 @@
 enum { OFF = -1, INHERITED = -2 };
 
 static const char *const parts[] = {"ROOT",
-#define X(part) #part,
+#define X(part, parent) #part,
                                     BASE_LOG_PARTS(X)
 #undef X
+};
+static const enum base_log_part parents[] = {BASE_LOG_OF_root,
+#define X(part, parent) BASE_LOG_OF_##parent,
+                                             BASE_LOG_PARTS(X)
+#undef X
+};
+/* The names that loggers had in earlier releases. They are accepted but never displayed. */
+static const struct {
+    const char *name;
+    enum base_log_part logger;
+} aliases[] = {
+    {"node.native", BASE_LOG_OF_server_native},
+    {"node.share", BASE_LOG_OF_node_ipc},
 };
 static const struct {
     const char *name;
@@ -35,17 +48,6 @@ static void part_name(size_t part, char name[32])
         *at = '.';
 }
 
-/* Returns the parent logger: the module for a subdirectory, otherwise ROOT. */
-static size_t parent_logger(size_t part)
-{
-    const char *end = strchr(parts[part], '_');
-    size_t parent = end ? part : 0;
-    while (parent > 0 && (strncmp(parts[parent], parts[part], (size_t)(end - parts[part])) != 0 ||
-                          parts[parent][end - parts[part]] != 0))
-        parent--;
-    return parent;
-}
-
 static void set_level(struct base_log *log, size_t part, signed char level)
 {
     atomic_store(&log->asked[part], level);
@@ -54,7 +56,7 @@ static void set_level(struct base_log *log, size_t part, signed char level)
         for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
             size_t from = i;
             while (from && atomic_load(&log->asked[from]) == INHERITED)
-                from = parent_logger(from);
+                from = parents[from];
             atomic_store(&log->levels[i], atomic_load(&log->asked[from]));
         }
         unsigned now = atomic_load(&log->changes);
@@ -82,14 +84,25 @@ void base_log_reset(struct base_log *log)
         set_level(log, i, i ? INHERITED : BASE_LOG_INFO);
 }
 
+/* Returns whether `name` is `full_name`, with or without the module. */
+static bool matches_name(struct base_slice name, const char *full_name)
+{
+    const char *dot = strchr(full_name, '.');
+    return base_slice_equal_nocase(name, base_slice_str(full_name)) ||
+           (dot && base_slice_equal_nocase(name, base_slice_str(dot + 1)));
+}
+
 static int find_part(struct base_slice name, size_t *part, struct base_err *err)
 {
     char all[512] = "", known[32];
+    for (size_t i = 0; i < BASE_COUNT(aliases); i++)
+        if (matches_name(name, aliases[i].name)) {
+            *part = aliases[i].logger;
+            return BASE_OK;
+        }
     for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
         part_name(i, known);
-        const char *dot = strchr(known, '.');
-        if (base_slice_equal_nocase(name, base_slice_str(known)) ||
-            (dot && base_slice_equal_nocase(name, base_slice_str(dot + 1)))) {
+        if (matches_name(name, known)) {
             *part = i;
             return BASE_OK;
         }

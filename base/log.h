@@ -22,38 +22,48 @@ enum base_log_level {
     BASE_LOG_TRACE
 };
 
-/* The modules and subdirectories that log. A subdirectory must be listed after its module. To add a
- * logger, list its path here with _ in place of /. */
+/* The directories that log, each with the parent logger whose level it inherits. To add a logger,
+ * list its path here with _ in place of /.
+ *
+ * Logger names appear in configuration files, so a name must keep controlling code that moves. A
+ * directory that was split off has its former directory as its parent. A directory that was renamed
+ * has an entry in the table of aliases in log.c. */
 #define BASE_LOG_PARTS(X)                                                                          \
-    X(lsm)                                                                                         \
-    X(lsm_compaction)                                                                              \
-    X(lsm_index)                                                                                   \
-    X(net)                                                                                         \
-    X(net_internode)                                                                               \
-    X(node)                                                                                        \
-    X(node_cluster)                                                                                \
-    X(node_core)                                                                                   \
-    X(node_foreign)                                                                                \
-    X(node_native)                                                                                 \
-    X(node_query)                                                                                  \
-    X(node_share)                                                                                  \
-    X(node_system)                                                                                 \
-    X(replication)                                                                                 \
-    X(replication_gossip)                                                                          \
-    X(replication_metadata)                                                                        \
-    X(replication_paxos)                                                                           \
-    X(replication_read)                                                                            \
-    X(replication_repair)                                                                          \
-    X(replication_streaming)                                                                       \
-    X(replication_write)
+    X(lsm, root)                                                                                   \
+    X(lsm_compaction, lsm)                                                                         \
+    X(lsm_index, lsm)                                                                              \
+    X(net, root)                                                                                   \
+    X(net_internode, net)                                                                          \
+    X(node, root)                                                                                  \
+    X(node_cluster, node)                                                                          \
+    X(node_config, node_core)                                                                      \
+    X(node_core, node)                                                                             \
+    X(node_foreign, node)                                                                          \
+    X(node_ipc, node)                                                                              \
+    X(node_query, node)                                                                            \
+    X(node_system, node)                                                                           \
+    X(replication, root)                                                                           \
+    X(replication_gossip, replication)                                                             \
+    X(replication_metadata, replication)                                                           \
+    X(replication_paxos, replication)                                                              \
+    X(replication_read, replication)                                                               \
+    X(replication_repair, replication)                                                             \
+    X(replication_streaming, replication)                                                          \
+    X(replication_view, replication_write)                                                         \
+    X(replication_write, replication)                                                              \
+    X(server, node)                                                                                \
+    X(server_native, server)
 
 enum base_log_part {
     BASE_LOG_OF_root, /* "ROOT", the default logger */
-#define X(part) BASE_LOG_OF_##part,
+#define X(part, parent) BASE_LOG_OF_##part,
     BASE_LOG_PARTS(X)
 #undef X
         BASE_LOG_PART_COUNT
 };
+/* The loggers of the directories that are about to be renamed. */
+#define BASE_LOG_OF_node_native BASE_LOG_OF_server_native
+#define BASE_LOG_OF_node_share BASE_LOG_OF_node_ipc
 #ifndef BASE_LOG_MODULE
 #define BASE_LOG_MODULE root
 #endif
@@ -72,7 +82,7 @@ void base_log_init(struct base_log *log, enum base_log_level level,
                                  const char *text));
 
 /* Sets the level of a logger, like nodetool setlogginglevel. `part` is a name such as "ROOT", "lsm"
- * or "lsm.compaction", or just a subdirectory ("compaction"). `level` is ALL, TRACE, DEBUG, INFO,
+ * or "lsm.compaction", just a subdirectory ("compaction"), or a logger's former name. `level` is ALL, TRACE, DEBUG, INFO,
  * WARN, ERROR or OFF, in any case. An empty level makes the logger inherit from its parent, and
  * resets ROOT to INFO. Fails with NOTFOUND or INVALID, listing the valid names. */
 BASE_MUST int base_log_set(struct base_log *log, struct base_slice part, struct base_slice level,

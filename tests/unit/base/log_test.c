@@ -77,10 +77,39 @@ START_TEST(submodule_inherits_module_level)
 }
 END_TEST
 
+START_TEST(old_names_control_moved_code)
+{
+    static const struct {
+        const char *name;
+        enum base_log_part logger;
+    } cases[] = {
+        {"node", BASE_LOG_OF_server},
+        {"node", BASE_LOG_OF_server_native},
+        {"node", BASE_LOG_OF_node_config},
+        {"node.native", BASE_LOG_OF_server_native},
+        {"native", BASE_LOG_OF_server_native},
+        {"node.share", BASE_LOG_OF_node_ipc},
+        {"SHARE", BASE_LOG_OF_node_ipc},
+        {"node.core", BASE_LOG_OF_node_config},
+        {"replication", BASE_LOG_OF_replication_view},
+        {"replication.write", BASE_LOG_OF_replication_view},
+    };
+    for (size_t i = 0; i < BASE_COUNT(cases); i++) {
+        ck_ok(set(cases[i].name, "TRACE"), err);
+        ck_assert_msg(traces(cases[i].logger) && !traces(BASE_LOG_OF_lsm), "case %zu", i);
+        ck_ok(set(cases[i].name, ""), err);
+        ck_assert_msg(!traces(cases[i].logger), "case %zu", i);
+    }
+    ck_ok(base_log_set_all(&sink, "replication.view=INFO,replication.write=TRACE", &err), err);
+    ck_assert(traces(BASE_LOG_OF_replication_write) && !traces(BASE_LOG_OF_replication_view));
+}
+END_TEST
+
 START_TEST(mistakes_are_explained)
 {
     ck_fails(set("lsm.compactoin", "TRACE"), BASE_E_NOTFOUND, err);
     ck_assert_ptr_nonnull(strstr(err.text, "lsm.compaction"));
+    ck_assert_ptr_nonnull(strstr(err.text, "server.native")); /* the list is not truncated */
     ck_fails(set("lsm", "loud"), BASE_E_INVALID, err);
     ck_fails(base_log_set_all(&sink, "lsm=DEBUG,net", &err), BASE_E_INVALID, err);
     ck_ok(base_log_set_all(&sink, "lsm=DEBUG,net=TRACE", &err), err);
@@ -95,6 +124,7 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, NULL);
     tcase_add_test(tc, disabled_logger_skips_arguments);
     tcase_add_test(tc, submodule_inherits_module_level);
+    tcase_add_test(tc, old_names_control_moved_code);
     tcase_add_test(tc, mistakes_are_explained);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
