@@ -32,6 +32,11 @@ libbase_la_SOURCES = \
 	base/log.c \
 	base/log.h \
 	base/message.h \
+	base/page/command.c \
+	base/page/command.h \
+	base/page/page.c \
+	base/page/page.h \
+	base/page/page_write.c \
 	base/redact/redact.c \
 	base/redact/redact.h \
 	base/row/cell_path.c \
@@ -114,6 +119,7 @@ EXTRA_DIST += \
 	base/README.md \
 	base/gdb.py \
 	base/timestamp/README.md \
+	base/page/README.md \
 	base/row/README.md \
 	base/row/overwrite/README.md \
 	base/schema/README.md \

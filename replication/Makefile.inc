@@ -71,15 +71,10 @@ libreplication_la_SOURCES = \
 	replication/paxos/value.c \
 	replication/read/by_index.c \
 	replication/read/candidates.c \
-	replication/read/command.c \
-	replication/read/command.h \
 	replication/read/range_digest.c \
 	replication/read/coordinator.c \
 	replication/read/fetch.c \
 	replication/read/fetch_pool.c \
-	replication/read/page.c \
-	replication/read/page.h \
-	replication/read/page_write.c \
 	replication/read/range.c \
 	replication/read/read.h \
 	replication/read/read_private.h \

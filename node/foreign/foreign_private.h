@@ -313,7 +313,7 @@ BASE_MUST int nodei_put_select(struct nodei_statement *s, const struct base_tabl
                                const struct base_read *cmd, const struct nodei_selection *selection,
                                struct nodei_select_position *place, struct base_err *err);
 
-/* Converts the rows of a CQL result into a page (replication/read/page.h). (rows.c) */
+/* Converts the rows of a CQL result into a page (base/page/page.h). (rows.c) */
 struct nodei_foreign_page {
     const struct base_table *table;
     const struct base_read *cmd;

@@ -1,4 +1,4 @@
-/* Converts the rows of a CQL result into a page (replication/read/page.h), the format in which a
+/* Converts the rows of a CQL result into a page (base/page/page.h), the format in which a
  * session receives all remote rows.
  *
  * CQL returns values, not cells, so timestamps and TTLs are known only if they were selected. Other
@@ -8,10 +8,10 @@
  * Invariants:
  *  1. The server's data is not trusted. Keys are re-encoded from their values, rows outside the
  *     command's slices are dropped, and the page is validated like a page from a peer. */
+#include "base/page/page.h"
 #include "base/row/multicell.h"
 #include "base/type/key.h"
 #include "node/foreign/foreign_private.h"
-#include "replication/read/page.h"
 
 #define PAGE_LEN_MAX ((size_t)1 << 30)
 

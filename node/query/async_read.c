@@ -11,13 +11,13 @@
 
 #include <unistd.h>
 
+#include "base/page/page.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/authorizer.h"
 #include "node/query/query.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 
 /* Merging and consuming a page of this many small rows occupies the loop for well under 1 ms. */

@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/page/page.h"
 #include "base/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -23,7 +24,6 @@
 #include "node/session/pages.h"
 #include "node/session/session.h"
 #include "node/session/write_checks.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 
 #define WAIT_SLICE_NS 20000000L

@@ -2,6 +2,7 @@
  * conditional writes of a standalone store, and to writes that wait in a transaction's buffer. */
 #include "base/row/overwrite/overwrite.h"
 #include "base/consistency.h"
+#include "base/page/page.h"
 #include "base/row/read.h"
 #include "base/row/transaction.h"
 #include "base/schema/schema.h"
@@ -10,7 +11,6 @@
 #include "node/session/backend.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
-#include "replication/read/page.h"
 
 static int describe_failure(int rc, struct base_err *err)
 {

@@ -7,10 +7,10 @@
  *     outlive that, so its key and static row are copied. */
 #include "node/session/pages.h"
 
+#include "base/page/page.h"
 #include "base/row/read.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
-#include "replication/read/page.h"
 
 static void drop_page(struct nodei_pages *pages)
 {

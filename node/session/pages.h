@@ -14,7 +14,7 @@ struct nodei_stream;
 struct nodei_pages_ops {
     /* Requests the next page without waiting. The first page was requested when the read began. */
     int (*ask)(struct nodei_pages *pages, struct base_err *err);
-    /* Waits for the requested page (replication/read/page.h, already validated). *page is valid
+    /* Waits for the requested page (base/page/page.h, already validated). *page is valid
      * until the next `ask`. Sets *more if further pages follow. */
     int (*take)(struct nodei_pages *pages, struct base_slice *page, bool *more,
                 struct base_err *err);

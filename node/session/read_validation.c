@@ -17,6 +17,7 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
+#include "base/page/command.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/row/transaction.h"
@@ -26,7 +27,6 @@
 #include "node/session/backend.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
-#include "replication/read/command.h"
 
 #define READS_MAX 1024u
 #define PAGE_MAX ((size_t)64 << 20)

@@ -21,6 +21,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/page/command.h"
 #include "base/row/read.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -30,7 +31,6 @@
 #include "node/session/session.h"
 #include "node/share/channel.h"
 #include "node/share/share_private.h"
-#include "replication/read/command.h"
 
 /* A thread that hits the connection limit polls for a free connection every 2 ms, for 10 s. */
 enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };

@@ -8,6 +8,7 @@
 #include "node/share/share_private.h"
 
 #include "base/consistency.h"
+#include "base/page/command.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
@@ -17,7 +18,6 @@
 #include "node/session/pages.h"
 #include "node/session/session.h"
 #include "node/system/system.h"
-#include "replication/read/command.h"
 
 enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
 

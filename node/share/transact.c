@@ -22,11 +22,11 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
+#include "base/page/command.h"
 #include "base/row/mutation.h"
 #include "base/row/transaction.h"
 #include "node/client.h"
 #include "node/session/session.h"
-#include "replication/read/command.h"
 
 #include <unistd.h>
 

@@ -528,7 +528,7 @@ struct repl_read {
     uint64_t page_rows_max;
     void (*done)(struct repl_read *read);
     struct repl_outcome outcome;
-    /* The page in the format of replication/read/page.h, in the command's order and with
+    /* The page in the format of base/page/page.h, in the command's order and with
      * tombstones. It is valid until the next page is requested or the read is closed. It contains
      * everything after the previous page's end, up to and including its own end. */
     struct base_slice page;

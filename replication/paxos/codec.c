@@ -1,7 +1,7 @@
 /* Encoding of the acceptor's responses to PREPARE and ACCEPT (docs/formats/messages.md). */
+#include "base/page/page.h"
 #include "base/row/mutation.h"
 #include "replication/paxos/paxos_private.h"
-#include "replication/read/page.h"
 
 enum {
     AGREED = 0x01,

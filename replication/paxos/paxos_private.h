@@ -151,7 +151,7 @@ enum {
     REPLI_PREPARE_DEEP = 0x01,
     /* Wait for another proposer's lease to end instead of getting the rows without a promise. */
     REPLI_PREPARE_WAITS = 0x02,
-    /* The request has length-prefixed read commands (replication/read/command.h), not
+    /* The request has length-prefixed read commands (base/page/command.h), not
      * conditions. */
     REPLI_PREPARE_READS = 0x04,
     REPLI_PREPARE_CONFIRM = 0x08, /* Only check whether the promise for this ballot still stands. */

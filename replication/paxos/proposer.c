@@ -26,12 +26,12 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
+#include "base/page/page.h"
 #include "base/row/condition.h"
 #include "base/row/mutation.h"
 #include "base/row/overwrite/overwrite.h"
 #include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 #include "replication/write/evaluate.h"
 #include "replication/write/write.h"

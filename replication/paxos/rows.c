@@ -1,8 +1,8 @@
 /* Merges the rows that acceptors return with PREPARE, and derives write timestamps from them. */
+#include "base/page/page.h"
 #include "base/row/merge.h"
 #include "base/row/overwrite/overwrite.h"
 #include "replication/paxos/paxos_private.h"
-#include "replication/read/page.h"
 
 /* Sets *out to the page for read number `read`, or to the only page. Returns false if it is
  * absent. */

@@ -29,12 +29,12 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "base/page/command.h"
 #include "base/row/merge.h"
 #include "base/row/mutation.h"
 #include "base/row/overwrite/overwrite.h"
 #include "base/row/transaction.h"
 #include "replication/paxos/paxos_private.h"
-#include "replication/read/command.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"

@@ -4,7 +4,7 @@
  * many thus costs a few small messages and one page of its neighbours. This serves the purpose of
  * Cassandra's Merkle trees, but the hashes are computed on demand.
  *
- * The digests are computed from page bytes (page.h), so equal pages have equal digests. */
+ * The digests are computed from page bytes (base/page/page.h), so equal pages have equal digests. */
 #include "base/type/key.h"
 #include "replication/read/read_private.h"
 

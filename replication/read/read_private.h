@@ -7,7 +7,6 @@
  * - range_digest.c: locating a digest mismatch during anti-entropy repair
  * - read_repair.c: merging pages that differ, and computing what each replica lacks
  * - refetch.c: restoring a fenced range of this replica from the other replicas
- * - command.c: the body of a READ message
  * - replica.c: the replica side of a read
  * - by_index.c: choosing the filters that replicas evaluate, and collecting the matching keys
  *
@@ -16,10 +15,10 @@
 #ifndef REPLICATION_READ_READ_PRIVATE_H
 #define REPLICATION_READ_READ_PRIVATE_H
 
+#include "base/page/command.h"
+#include "base/page/page.h"
 #include "base/row/read.h"
 #include "replication/core/core.h"
-#include "replication/read/command.h"
-#include "replication/read/page.h"
 #include "replication/read/read.h"
 
 struct read_state;

@@ -12,9 +12,9 @@
 
 #include "base/consistency.h"
 #include "base/log.h"
+#include "base/page/page.h"
 #include "base/view/view.h"
 #include "replication/read/keyspace_scan.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"

@@ -28,10 +28,10 @@
 #include "replication/streaming/streaming_private.h"
 
 #include "base/consistency.h"
+#include "base/page/page.h"
 #include "base/row/merge.h"
 #include "replication/core/fences.h"
 #include "replication/read/keyspace_scan.h"
-#include "replication/read/page.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 #include "ring/members.h"

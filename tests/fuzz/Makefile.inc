@@ -118,12 +118,12 @@ check_PROGRAMS += tests/fuzz/fuzz_page_replay
 TESTS += tests/fuzz/fuzz_page_replay
 tests_fuzz_fuzz_page_replay_SOURCES = tests/fuzz/fuzz_page.c tests/fuzz/replay.c
 tests_fuzz_fuzz_page_replay_CPPFLAGS = $(AM_CPPFLAGS) -DCORPUS_DIR='"$(abs_top_srcdir)/tests/fuzz/corpus/page"'
-tests_fuzz_fuzz_page_replay_LDADD = libreplication.la libring.la libbase.la
+tests_fuzz_fuzz_page_replay_LDADD = libbase.la
 if FUZZERS
 noinst_PROGRAMS += tests/fuzz/fuzz_page
 tests_fuzz_fuzz_page_SOURCES = tests/fuzz/fuzz_page.c
 tests_fuzz_fuzz_page_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
-tests_fuzz_fuzz_page_LDADD = libreplication.la libring.la libbase.la
+tests_fuzz_fuzz_page_LDADD = libbase.la
 endif
 EXTRA_DIST += tests/fuzz/corpus/page
 
@@ -175,10 +175,10 @@ endif
 # Regenerates their corpora after a format change. Not part of make or make check.
 EXTRA_PROGRAMS += tests/fuzz/seeds
 CLEANFILES += tests/fuzz/seeds
-tests_fuzz_seeds_SOURCES = tests/fuzz/seeds.c tests/unit/lsm/sstable/sst_lib.c tests/unit/replication/read/read_lib.c tests/unit/base/row/row_lib.c
+tests_fuzz_seeds_SOURCES = tests/fuzz/seeds.c tests/unit/lsm/sstable/sst_lib.c tests/unit/base/page/read_lib.c tests/unit/base/row/row_lib.c
 tests_fuzz_seeds_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_fuzz_seeds_LDFLAGS = $(AM_LDFLAGS) $(CHECKSUM_OFF)
-tests_fuzz_seeds_LDADD = libcql.la libnet.la libreplication.la libring.la $(FUZZ_STORE_LIBS) $(CHECK_LIBS)
+tests_fuzz_seeds_LDADD = libcql.la libnet.la libring.la $(FUZZ_STORE_LIBS) $(CHECK_LIBS)
 EXTRA_DIST += tests/fuzz/fuzz_inspect.h tests/fuzz/corpus/commitlog tests/fuzz/corpus/manifest tests/fuzz/corpus/sstable tests/fuzz/run
 
 # What peers send (net/). Checksums and MACs are off.

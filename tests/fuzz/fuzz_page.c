@@ -1,10 +1,13 @@
-/* Fuzz target: READ requests and responses between coordinator and replica (replication/). The
+/* Fuzz target: READ requests and responses between coordinator and replica (base/page/). The
  * first byte selects a page (0), a reversed page (1) or a read command (any other value).
  *
  * A page that passes validation must iterate without error, to its end and up to any of its own
  * positions, and must re-encode. A command that decodes must survive a round trip, and so must the
  * commands that resume from its position. */
-#include "replication/read/read_private.h"
+#include <stdlib.h>
+
+#include "base/arena.h"
+#include "base/page/command.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,19 +9,19 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
+#include "base/page/command.h"
 #include "base/type/key.h"
 #include "cql/select/select_private.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/manifest.h"
 #include "lsm/sstable/sstable.h"
 #include "net/internode/internode_private.h"
-#include "replication/read/read_private.h"
 #include "ring/members.h"
 #include "tests/fuzz/fuzz_internode.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
+#include "tests/unit/base/page/read_lib.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
-#include "tests/unit/replication/read/read_lib.h"
 
 static void save(const char *folder, const char *name, struct base_slice head,
                  struct base_slice bytes)

@@ -12,8 +12,8 @@
 #include "tests/sim/cluster_world.h"
 
 #include "base/clock.h"
+#include "base/page/command.h"
 #include "replication/core/verbs.h"
-#include "replication/read/command.h"
 #include "replication/replication.h"
 
 struct cluster_message {

@@ -12,10 +12,10 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "base/page/page.h"
 #include "base/row/read.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 
 static struct rng *rng_of(struct cl_client *c)

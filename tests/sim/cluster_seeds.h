@@ -23,7 +23,7 @@ static const char *const scene_names[SCENES] = {
 /* Seeds that once failed, each with its bug. A seed yields a different run when the option
  * generator changes, so each bug also has a unit test where possible. */
 static const uint64_t regressions[] = {
-    4, /* A range read resumed among the rows of its last partition (replication/read/page.c). */
+    4, /* A range read resumed among the rows of its last partition (base/page/page.c). */
     /* Hints were never removed after their deletion had failed
      * (replication/write/hint_dispatch.c). */
     254, 325,
@@ -37,7 +37,7 @@ static const uint64_t regressions[] = {
      * timestamps (replication/write/deferred_mutations.c). */
     1626,
     /* A page that resumed within a partition lacked the partition tombstone
-     * (replication/read/page_write.c). */
+     * (base/page/page_write.c). */
     3810,
     /* An IF NOT EXISTS write that was delivered twice reported the second time that the row existed
      * (replication/write/conditional.c). */

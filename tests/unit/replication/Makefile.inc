@@ -1,15 +1,8 @@
 # tests/unit/replication
-check_PROGRAMS += tests/unit/replication/read/page_test
-TESTS += tests/unit/replication/read/page_test
-tests_unit_replication_read_page_test_SOURCES = tests/unit/replication/read/page_test.c tests/unit/replication/read/read_lib.c \
-	tests/unit/replication/read/read_lib.h tests/unit/base/row/row_lib.c
-tests_unit_replication_read_page_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_read_page_test_LDADD = libreplication.la libring.la liblsm.la libbase.la $(CHECK_LIBS)
-
 check_PROGRAMS += tests/unit/replication/read/reads_random_test
 TESTS += tests/unit/replication/read/reads_random_test
-tests_unit_replication_read_reads_random_test_SOURCES = tests/unit/replication/read/reads_random_test.c tests/unit/replication/read/read_lib.c \
-	tests/unit/replication/read/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+tests_unit_replication_read_reads_random_test_SOURCES = tests/unit/replication/read/reads_random_test.c tests/unit/base/page/read_lib.c \
+	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
 	tests/unit/base/row/row_lib.c
 tests_unit_replication_read_reads_random_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_random_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la \
@@ -17,8 +10,8 @@ tests_unit_replication_read_reads_random_test_LDADD = tests/lib/libsim.la tests/
 
 check_PROGRAMS += tests/unit/replication/read/reads_test
 TESTS += tests/unit/replication/read/reads_test
-tests_unit_replication_read_reads_test_SOURCES = tests/unit/replication/read/reads_test.c tests/unit/replication/read/read_lib.c \
-	tests/unit/replication/read/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+tests_unit_replication_read_reads_test_SOURCES = tests/unit/replication/read/reads_test.c tests/unit/base/page/read_lib.c \
+	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
 	tests/unit/base/row/row_lib.c
 tests_unit_replication_read_reads_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la libbase.la \
@@ -26,8 +19,8 @@ tests_unit_replication_read_reads_test_LDADD = tests/lib/libsim.la tests/lib/lib
 
 check_PROGRAMS += tests/unit/replication/read/reads_by_index_test
 TESTS += tests/unit/replication/read/reads_by_index_test
-tests_unit_replication_read_reads_by_index_test_SOURCES = tests/unit/replication/read/reads_by_index_test.c tests/unit/replication/read/read_lib.c \
-	tests/unit/replication/read/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+tests_unit_replication_read_reads_by_index_test_SOURCES = tests/unit/replication/read/reads_by_index_test.c tests/unit/base/page/read_lib.c \
+	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
 	tests/unit/base/row/row_lib.c
 tests_unit_replication_read_reads_by_index_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_by_index_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la libbase.la \
@@ -35,8 +28,8 @@ tests_unit_replication_read_reads_by_index_test_LDADD = tests/lib/libsim.la test
 
 check_PROGRAMS += tests/unit/replication/read/reads_memory_test
 TESTS += tests/unit/replication/read/reads_memory_test
-tests_unit_replication_read_reads_memory_test_SOURCES = tests/unit/replication/read/reads_memory_test.c tests/unit/replication/read/read_lib.c \
-	tests/unit/replication/read/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+tests_unit_replication_read_reads_memory_test_SOURCES = tests/unit/replication/read/reads_memory_test.c tests/unit/base/page/read_lib.c \
+	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
 	tests/unit/base/row/row_lib.c
 tests_unit_replication_read_reads_memory_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_memory_test_LDFLAGS = $(AM_LDFLAGS) $(WRAP_ALLOC)

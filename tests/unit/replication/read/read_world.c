@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/page/page.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
 #include "replication/gossip/gossip_private.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/make_table.h"

@@ -1,4 +1,4 @@
-/* Fixture for coordinated read tests: a few nodes with in-memory stores (read_lib.h) and a network
+/* Fixture for coordinated read tests: a few nodes with in-memory stores (tests/unit/base/page/read_lib.h) and a network
  * whose faults the test scripts. There is no gossip; the test sets liveness. Simulated time jumps
  * to the next due event. */
 #ifndef TESTS_UNIT_REPLICATION_READ_READ_WORLD_H
@@ -9,7 +9,7 @@
 #include "replication/replication.h"
 #include "tests/lib/sim_clock.h"
 #include "tests/lib/sim_random.h"
-#include "tests/unit/replication/read/read_lib.h"
+#include "tests/unit/base/page/read_lib.h"
 
 struct base_schema;
 struct base_table;

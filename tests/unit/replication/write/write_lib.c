@@ -5,11 +5,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/page/page.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/schema/tombstone_gc.h"
 #include "base/type/key.h"
-#include "replication/read/page.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"

@@ -1,5 +1,5 @@
 /* Fixture for the read tests. See read_lib.h. */
-#include "tests/unit/replication/read/read_lib.h"
+#include "tests/unit/base/page/read_lib.h"
 
 #include <check.h>
 

@@ -1,7 +1,7 @@
 /* Fixture for the read tests: a table, random mutations with few keys and small timestamps, and an
  * in-memory store (the overlay of lsm/). */
-#ifndef TESTS_UNIT_REPLICATION_READ_READ_LIB_H
-#define TESTS_UNIT_REPLICATION_READ_READ_LIB_H
+#ifndef TESTS_UNIT_BASE_PAGE_READ_LIB_H
+#define TESTS_UNIT_BASE_PAGE_READ_LIB_H
 
 #include "base/row/mutation.h"
 #include "base/row/read.h"

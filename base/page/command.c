@@ -4,8 +4,9 @@
  * The body comes from a peer and is untrusted. The decoder checks that keys are properly
  * terminated, slices ascend and limits are valid. It does not check the values inside a key. That
  * would need the schema, and is unnecessary because an invalid key matches no row. */
+#include "base/page/command.h"
+#include "base/arena.h"
 #include "base/type/key.h"
-#include "replication/read/read_private.h"
 
 enum {
     READ_RANGE = 0x02, /* a token range instead of one partition */

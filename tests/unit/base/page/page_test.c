@@ -5,11 +5,11 @@
 #include <math.h>
 
 #include "base/arena.h"
+#include "base/page/page.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
-#include "replication/read/page.h"
-#include "tests/unit/replication/read/read_lib.h"
+#include "tests/unit/base/page/read_lib.h"
 
 #define STORES_MAX 4
 #define MUTATIONS_MAX 14

@@ -10,8 +10,8 @@
  * row. If earlier pages had live rows of it and nothing else is left of it, it does not appear
  * again. Each page closes the range tombstones that are open at its end, and the next page reopens
  * them. */
-#ifndef REPLICATION_READ_PAGE_H
-#define REPLICATION_READ_PAGE_H
+#ifndef BASE_PAGE_PAGE_H
+#define BASE_PAGE_PAGE_H
 
 #include "base/row/row.h"
 

@@ -1,10 +1,10 @@
 /* The read command for one page, and its encoding. It is sent between nodes
  * (docs/formats/messages.md, READ) and between processes that share a data directory. */
-#ifndef REPLICATION_READ_COMMAND_H
-#define REPLICATION_READ_COMMAND_H
+#ifndef BASE_PAGE_COMMAND_H
+#define BASE_PAGE_COMMAND_H
 
+#include "base/page/page.h"
 #include "base/row/read.h"
-#include "replication/read/page.h"
 
 struct repl_command {
     /* A partition or a token range. Its filters and column selection are not encoded, because the

@@ -6,7 +6,7 @@
  *     whole page once, after which a source over it can fail only for lack of memory.
  *  2. A source that stops at `upto` closes the range tombstone that is open there, at the same key
  *     as a page that ended there would (invariant 3 of page_write.c). */
-#include "replication/read/page.h"
+#include "base/page/page.h"
 #include "base/arena.h"
 #include "base/checksum.h"
 #include "base/row/read.h"

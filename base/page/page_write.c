@@ -11,9 +11,9 @@
  *     last row, or the last marker is rewritten to close it.
  *  4. The closing marker and the end record always fit, because each item leaves enough free space
  *     for them, including the copies of its keys. */
+#include "base/page/page.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
-#include "replication/read/page.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
 #define END_RESERVE_BYTES 128 /* bytes kept free for the page's end, not counting keys */
