@@ -12,11 +12,11 @@ enum {
     READ_RANGE = 0x02, /* a token range instead of one partition */
     READ_REVERSED = 0x04,
     READ_POSITION = 0x08,
-    READ_STATIC_ALONE = 0x10,
+    READ_COUNT_STATIC_ONLY = 0x10,
     READ_BY_INDEX = 0x20,
     READ_ROW_KEYS = 0x40,
     READ_COUNT = 0x80,
-    READ_PARTS = READ_COUNT | REPL_COMMAND_DIGEST, /* only without READ_BY_INDEX */
+    READ_SUBRANGE_DIGESTS = READ_COUNT | BASE_COMMAND_DIGEST, /* only without READ_BY_INDEX */
 };
 #define NOW_MAX ((int64_t)1 << 40) /* seconds */
 
@@ -31,7 +31,7 @@ static uint64_t decode_limit(uint64_t v)
     return v - 1;
 }
 
-static int put_key_range(const struct repl_command *r, struct base_buf *out)
+static int put_key_range(const struct base_command *r, struct base_buf *out)
 {
     int rc;
     if (r->cmd.pkey.len)
@@ -65,7 +65,7 @@ static int put_filter(const struct base_filter *filter, struct base_buf *out)
                : rc;
 }
 
-static int put_filters(const struct repl_command *r, struct base_buf *out)
+static int put_filters(const struct base_command *r, struct base_buf *out)
 {
     int rc = base_buf_put_varint(out, r->index_count);
     for (size_t i = 0; rc == BASE_OK && i < r->index_count; i++)
@@ -73,7 +73,7 @@ static int put_filters(const struct repl_command *r, struct base_buf *out)
     return rc;
 }
 
-static int put_position(const struct repl_command *r, struct base_buf *out)
+static int put_position(const struct base_command *r, struct base_buf *out)
 {
     int rc = base_buf_put_bytes(out, r->after_pkey);
     if (rc == BASE_OK)
@@ -81,14 +81,14 @@ static int put_position(const struct repl_command *r, struct base_buf *out)
     return rc == BASE_OK ? base_buf_put_varint(out, r->rows_before) : rc;
 }
 
-int repl_command_encode(const struct repl_command *r, struct base_buf *out)
+int base_command_encode(const struct base_command *r, struct base_buf *out)
 {
     uint8_t flags =
-        (uint8_t)((r->digest ? REPL_COMMAND_DIGEST : 0) | (r->cmd.pkey.len ? 0 : READ_RANGE) |
+        (uint8_t)((r->digest ? BASE_COMMAND_DIGEST : 0) | (r->cmd.pkey.len ? 0 : READ_RANGE) |
                   (r->cmd.reversed ? READ_REVERSED : 0) | (r->after_pkey.len ? READ_POSITION : 0) |
-                  (r->limits.static_alone ? READ_STATIC_ALONE : 0) |
+                  (r->limits.count_static_only ? READ_COUNT_STATIC_ONLY : 0) |
                   (r->by_index ? READ_BY_INDEX : 0) | (r->cmd.row_keys.len ? READ_ROW_KEYS : 0) |
-                  (r->count ? READ_COUNT : 0) | (r->parts ? READ_PARTS : 0));
+                  (r->count ? READ_COUNT : 0) | (r->subrange_digests ? READ_SUBRANGE_DIGESTS : 0));
     const uint64_t numbers[] = {
         base_zigzag(r->truncated_us),      base_zigzag(r->cmd.now_s),
         encode_limit(r->limits.rows_max),  encode_limit(r->limits.partition_rows_max),
@@ -109,14 +109,14 @@ int repl_command_encode(const struct repl_command *r, struct base_buf *out)
         rc = base_buf_put_bytes(out, r->cmd.row_keys);
     if (rc == BASE_OK && r->after_pkey.len)
         rc = put_position(r, out);
-    return rc == BASE_OK && (r->cmd.unrepaired_s || r->at_once)
+    return rc == BASE_OK && (r->cmd.unrepaired_s || r->skip_paxos_wait)
                ? base_buf_put_varint(out, base_zigzag(r->cmd.unrepaired_s))
                : rc;
 }
 
 /* Decoding of untrusted input. */
 
-static bool pkey_ok(struct base_slice pkey)
+static bool is_valid_pkey(struct base_slice pkey)
 {
     return pkey.len >= 10 && pkey.len <= BASE_PKEY_LEN_MAX && base_pkey_len(pkey) == pkey.len;
 }
@@ -133,7 +133,7 @@ static bool get_key_range(struct base_reader *in, bool range, struct base_read *
 {
     uint64_t after, upto;
     if (!range)
-        return base_get_bytes(in, &cmd->pkey) && pkey_ok(cmd->pkey);
+        return base_get_bytes(in, &cmd->pkey) && is_valid_pkey(cmd->pkey);
     if (!base_get_u64le(in, &after) || !base_get_u64le(in, &upto) ||
         !base_get_bytes(in, &cmd->start_pkey))
         return false;
@@ -144,7 +144,7 @@ static bool get_key_range(struct base_reader *in, bool range, struct base_read *
 
 /* Returns whether slice `i` is valid. Slices must ascend without overlapping, and only the
  * outermost bounds may be empty. */
-static bool slice_ok(const struct base_range *ranges, size_t i, size_t count)
+static bool is_valid_slice(const struct base_range *ranges, size_t i, size_t count)
 {
     struct base_slice lo = ranges[i].lo, hi = ranges[i].hi;
     if ((lo.len ? !is_valid_ckey(lo) : i > 0) || (hi.len ? !is_valid_ckey(hi) : i + 1 < count))
@@ -170,14 +170,14 @@ static int get_slices(struct base_reader *in, struct base_arena *arena, struct b
             return BASE_E_CORRUPT;
     }
     for (size_t i = 0; i < count; i++) {
-        if (!slice_ok(ranges, i, (size_t)count))
+        if (!is_valid_slice(ranges, i, (size_t)count))
             return BASE_E_CORRUPT;
     }
     *out = (struct base_slices){ranges, (size_t)count};
     return BASE_OK;
 }
 
-static bool get_limits(struct base_reader *in, struct repl_command *out)
+static bool get_limits(struct base_reader *in, struct base_command *out)
 {
     uint64_t truncated, now, rows, partition_rows, bytes, gc_before;
     if (!base_get_varint(in, &truncated) || !base_get_varint(in, &now) ||
@@ -208,7 +208,7 @@ static bool get_filter(struct base_reader *in, struct base_filter *filter)
 }
 
 /* Decodes the filters. They are validated against the schema later, by base_filter_check(). */
-static int get_filters(struct base_reader *in, struct base_arena *arena, struct repl_command *out)
+static int get_filters(struct base_reader *in, struct base_arena *arena, struct base_command *out)
 {
     uint64_t count;
     if (!base_get_varint(in, &count) || count == 0 || count > base_reader_left(in) / 3)
@@ -232,8 +232,8 @@ static bool get_row_keys(struct base_reader *in, struct base_slice *out)
         return false;
     struct base_reader list = base_reader(*out);
     while (base_reader_left(&list)) {
-        if (!base_get_bytes(&list, &pkey) || !base_get_bytes(&list, &ckey) || !pkey_ok(pkey) ||
-            (ckey.len && !is_valid_ckey(ckey)))
+        if (!base_get_bytes(&list, &pkey) || !base_get_bytes(&list, &ckey) ||
+            !is_valid_pkey(pkey) || (ckey.len && !is_valid_ckey(ckey)))
             return false;
         int c = base_slice_compare(pkey_before, pkey);
         if (c > 0 || (c == 0 && base_slice_compare(ckey_before, ckey) >= 0))
@@ -244,10 +244,10 @@ static bool get_row_keys(struct base_reader *in, struct base_slice *out)
     return true;
 }
 
-static bool get_position(struct base_reader *in, struct repl_command *out)
+static bool get_position(struct base_reader *in, struct base_command *out)
 {
     if (!base_get_bytes(in, &out->after_pkey) || !base_get_bytes(in, &out->after_ckey) ||
-        !base_get_varint(in, &out->rows_before) || !pkey_ok(out->after_pkey) ||
+        !base_get_varint(in, &out->rows_before) || !is_valid_pkey(out->after_pkey) ||
         (out->after_ckey.len && !is_valid_ckey(out->after_ckey)))
         return false;
     if (out->cmd.pkey.len)
@@ -256,16 +256,16 @@ static bool get_position(struct base_reader *in, struct repl_command *out)
     return token > out->cmd.token_after && token <= out->cmd.token_upto;
 }
 
-int repl_command_decode(struct base_slice body, struct base_arena *arena, struct repl_command *out,
+int base_command_decode(struct base_slice body, struct base_arena *arena, struct base_command *out,
                         struct base_err *err)
 {
     struct base_reader in = base_reader(body);
     struct base_slice id;
     uint8_t flags;
-    *out = (struct repl_command){.cmd = BASE_READ_INIT};
+    *out = (struct base_command){.cmd = BASE_READ_INIT};
     bool ok =
         base_get_u8(&in, &flags) && base_get_raw(&in, 16, &id) &&
-        (!(flags & READ_COUNT) || !(flags & READ_BY_INDEX) == !!(flags & REPL_COMMAND_DIGEST));
+        (!(flags & READ_COUNT) || !(flags & READ_BY_INDEX) == !!(flags & BASE_COMMAND_DIGEST));
     if (ok)
         memcpy(out->cmd.table_id.b, id.data, 16);
     ok = ok && get_key_range(&in, flags & READ_RANGE, &out->cmd);
@@ -273,9 +273,9 @@ int repl_command_decode(struct base_slice body, struct base_arena *arena, struct
     if (rc == BASE_OK && !get_limits(&in, out))
         rc = BASE_E_CORRUPT;
     out->by_index = flags & READ_BY_INDEX;
-    out->parts = (flags & READ_PARTS) == READ_PARTS;
-    out->count = (flags & READ_COUNT) && !out->parts;
-    if (rc == BASE_OK && out->parts && !(flags & READ_RANGE))
+    out->subrange_digests = (flags & READ_SUBRANGE_DIGESTS) == READ_SUBRANGE_DIGESTS;
+    out->count = (flags & READ_COUNT) && !out->subrange_digests;
+    if (rc == BASE_OK && out->subrange_digests && !(flags & READ_RANGE))
         rc = BASE_E_CORRUPT;
     if (rc == BASE_OK && out->by_index)
         rc = get_filters(&in, arena, out);
@@ -284,17 +284,17 @@ int repl_command_decode(struct base_slice body, struct base_arena *arena, struct
     if (rc == BASE_OK && (flags & READ_POSITION) && !get_position(&in, out))
         rc = BASE_E_CORRUPT;
     uint64_t unrepaired = 0;
-    out->at_once = base_reader_left(&in) > 0;
+    out->skip_paxos_wait = base_reader_left(&in) > 0;
     if (rc == BASE_OK && base_reader_left(&in) &&
         (!base_get_varint(&in, &unrepaired) || base_reader_left(&in)))
         rc = BASE_E_CORRUPT;
-    out->at_once = out->at_once && !unrepaired;
+    out->skip_paxos_wait = out->skip_paxos_wait && !unrepaired;
     out->cmd.unrepaired_s = base_unzigzag(unrepaired);
     out->cmd.reversed = flags & READ_REVERSED;
-    out->digest = (flags & REPL_COMMAND_DIGEST) && !out->parts;
-    out->limits.static_alone = flags & READ_STATIC_ALONE;
+    out->digest = (flags & BASE_COMMAND_DIGEST) && !out->subrange_digests;
+    out->limits.count_static_only = flags & READ_COUNT_STATIC_ONLY;
     if (rc == BASE_OK)
         return rc;
-    *out = (struct repl_command){0};
+    *out = (struct base_command){0};
     return base_err_set(err, rc, "a read command: %s", base_err_words(rc));
 }

@@ -6,11 +6,11 @@
 #include "base/page/page.h"
 #include "base/row/read.h"
 
-struct repl_command {
+struct base_command {
     /* A partition or a token range. Its filters and column selection are not encoded, because the
      * consumer of the page applies them. Only the filters in `index` are sent. */
     struct base_read cmd;
-    struct repl_page_limits limits;
+    struct base_page_limits limits;
     /* The read resumes after this position. Empty to start from the beginning. */
     struct base_slice after_pkey, after_ckey;
     /* The number of live rows that earlier pages returned from the partition `after_pkey`. */
@@ -26,22 +26,22 @@ struct repl_command {
     bool by_index;
     /* Do not wait for writes that Paxos may have chosen. Set for consistency levels that do not
      * guarantee the latest data, and never for a repair. */
-    bool at_once;
-    /* Return subrange digests (repl_page_subrange_digests()) instead of the page. Token ranges
+    bool skip_paxos_wait;
+    /* Return subrange digests (base_page_subrange_digests()) instead of the page. Token ranges
      * only. */
-    bool parts;
+    bool subrange_digests;
     /* Return the number of index matches for each filter in `index` instead of the page. */
     bool count;
     const struct base_filter *index;
     size_t index_count;
 };
 /* A flag in the first byte of the encoding. A sender may set or clear it in place. */
-#define REPL_COMMAND_DIGEST 0x01
+#define BASE_COMMAND_DIGEST 0x01
 /* Appends the encoding of `request` to `out`. */
-BASE_MUST int repl_command_encode(const struct repl_command *request, struct base_buf *out);
+BASE_MUST int base_command_encode(const struct base_command *request, struct base_buf *out);
 /* Decodes and validates a command. The result points into `body` and `arena`. Returns CORRUPT or
  * NOMEM on failure. */
-BASE_MUST int repl_command_decode(struct base_slice body, struct base_arena *arena,
-                                  struct repl_command *out, struct base_err *err);
+BASE_MUST int base_command_decode(struct base_slice body, struct base_arena *arena,
+                                  struct base_command *out, struct base_err *err);
 
 #endif

@@ -2,7 +2,7 @@
  * page.
  *
  * Invariants:
- *  1. Pages come from peers, so every access is bounds-checked. repl_page_check() validates the
+ *  1. Pages come from peers, so every access is bounds-checked. base_page_check() validates the
  *     whole page once, after which a source over it can fail only for lack of memory.
  *  2. A source that stops at `upto` closes the range tombstone that is open there, at the same key
  *     as a page that ended there would (invariant 3 of page_write.c). */
@@ -14,49 +14,48 @@
 
 /* One decoded record of a page. */
 
-struct piece {
-    enum repli_page_tag tag;
+struct record {
+    enum base_page_tag tag;
     struct base_slice pkey, ckey, row;  /* for PARTITION, `row` is the static row */
     struct base_deletion before, after; /* for PARTITION, `before` is its deletion */
     uint64_t rows, partition_rows;
 };
 
-static bool get_deletion(struct base_reader *in, bool there, struct base_deletion *deletion)
+static bool get_deletion(struct base_reader *in, bool is_present, struct base_deletion *deletion)
 {
     *deletion = BASE_DELETION_NONE;
-    return !there || base_deletion_get(in, deletion);
+    return !is_present || base_deletion_get(in, deletion);
 }
 
 /* Decodes the next record. Returns false if it is malformed or the input is exhausted. */
-static bool get_record(struct base_reader *in, struct piece *out)
+static bool get_record(struct base_reader *in, struct record *out)
 {
     uint8_t tag;
-    *out = (struct piece){.before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
+    *out = (struct record){.before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
     if (!base_get_u8(in, &tag))
         return false;
-    out->tag = (enum repli_page_tag)(tag & 0x0F);
-    unsigned known =
-        out->tag == REPLI_PAGE_PARTITION || out->tag == REPLI_PAGE_MARKER ? 0x3F : 0x0F;
+    out->tag = (enum base_page_tag)(tag & 0x0F);
+    unsigned known = out->tag == BASE_PAGE_PARTITION || out->tag == BASE_PAGE_MARKER ? 0x3F : 0x0F;
     if (tag & ~known)
         return false;
-    bool first = tag & REPLI_PAGE_DELETION, second = tag & REPLI_PAGE_STATIC;
+    bool first = tag & BASE_PAGE_DELETION, second = tag & BASE_PAGE_STATIC;
     switch (out->tag) {
-    case REPLI_PAGE_PARTITION:
+    case BASE_PAGE_PARTITION:
         return base_get_bytes(in, &out->pkey) && get_deletion(in, first, &out->before) &&
                (!second || (base_get_bytes(in, &out->row) && out->row.len > 0));
-    case REPLI_PAGE_ROW:
+    case BASE_PAGE_ROW:
         return base_get_bytes(in, &out->ckey) && base_get_bytes(in, &out->row);
-    case REPLI_PAGE_MARKER:
+    case BASE_PAGE_MARKER:
         return base_get_bytes(in, &out->ckey) && get_deletion(in, first, &out->before) &&
                get_deletion(in, second, &out->after);
-    case REPLI_PAGE_END:
+    case BASE_PAGE_END:
         return base_get_varint(in, &out->rows);
-    case REPLI_PAGE_MORE:
+    case BASE_PAGE_MORE:
         return base_get_varint(in, &out->rows) && base_get_bytes(in, &out->pkey) &&
                base_get_bytes(in, &out->ckey) &&
                (!out->ckey.len || base_get_varint(in, &out->partition_rows));
-    case REPLI_PAGE_AFTER:
-    case REPLI_PAGE_BEFORE:
+    case BASE_PAGE_AFTER:
+    case BASE_PAGE_BEFORE:
         break; /* these are flags, not record types */
     }
     return false;
@@ -88,144 +87,144 @@ static struct base_slice closing_key(struct base_slice ckey, bool reversed, uint
 
 /* Validation. */
 
-struct checking {
+struct validator {
     bool reversed, in_partition, has_content;
     struct base_slice pkey, ckey;
     struct base_deletion open;
 };
 
-static bool leave_partition(const struct checking *c)
+static bool leave_partition(const struct validator *c)
 {
     return !c->in_partition || (c->has_content && base_deletion_is_none(c->open));
 }
 
-static bool check_partition(struct checking *c, const struct piece *piece)
+static bool check_partition(struct validator *c, const struct record *record)
 {
-    if (!leave_partition(c) || base_pkey_len(piece->pkey) != piece->pkey.len ||
-        piece->pkey.len == 0 || piece->pkey.len > BASE_PKEY_LEN_MAX ||
-        (c->in_partition && base_slice_compare(c->pkey, piece->pkey) >= 0))
+    if (!leave_partition(c) || base_pkey_len(record->pkey) != record->pkey.len ||
+        record->pkey.len == 0 || record->pkey.len > BASE_PKEY_LEN_MAX ||
+        (c->in_partition && base_slice_compare(c->pkey, record->pkey) >= 0))
         return false;
-    if (piece->row.len &&
-        (!base_row_check(piece->row) ||
-         (piece->row.data[0] & (BASE_ROW_LIVENESS | BASE_ROW_DELETION | BASE_ROW_ORIGINALS))))
+    if (record->row.len &&
+        (!base_row_check(record->row) ||
+         (record->row.data[0] & (BASE_ROW_LIVENESS | BASE_ROW_DELETION | BASE_ROW_ORIGINALS))))
         return false;
     c->in_partition = true;
-    c->has_content = piece->row.len || !base_deletion_is_none(piece->before);
-    c->pkey = piece->pkey;
+    c->has_content = record->row.len || !base_deletion_is_none(record->before);
+    c->pkey = record->pkey;
     c->ckey = (struct base_slice){0};
     c->open = BASE_DELETION_NONE;
     return true;
 }
 
-static bool check_item(struct checking *c, const struct piece *piece)
+static bool check_item(struct validator *c, const struct record *record)
 {
-    if (!c->in_partition || !ckey_is(piece->ckey, piece->tag == REPLI_PAGE_ROW) ||
-        (c->ckey.len && in_order(c->ckey, piece->ckey, c->reversed) >= 0))
+    if (!c->in_partition || !ckey_is(record->ckey, record->tag == BASE_PAGE_ROW) ||
+        (c->ckey.len && in_order(c->ckey, record->ckey, c->reversed) >= 0))
         return false;
-    c->ckey = piece->ckey;
+    c->ckey = record->ckey;
     c->has_content = true;
-    if (piece->tag == REPLI_PAGE_ROW)
-        return base_row_check(piece->row);
-    struct base_deletion near = c->reversed ? piece->after : piece->before;
-    if (base_deletion_equal(piece->before, piece->after) || !base_deletion_equal(near, c->open))
+    if (record->tag == BASE_PAGE_ROW)
+        return base_row_check(record->row);
+    struct base_deletion near = c->reversed ? record->after : record->before;
+    if (base_deletion_equal(record->before, record->after) || !base_deletion_equal(near, c->open))
         return false;
-    c->open = c->reversed ? piece->before : piece->after;
+    c->open = c->reversed ? record->before : record->after;
     return true;
 }
 
 /* Checks that the end position does not precede the page's contents. Only a closing marker directly
  * after the last row may follow it. */
-static bool check_end(const struct checking *c, const struct piece *piece)
+static bool check_end(const struct validator *c, const struct record *record)
 {
     if (!leave_partition(c))
         return false;
-    if (piece->tag == REPLI_PAGE_END)
+    if (record->tag == BASE_PAGE_END)
         return true;
-    int order = c->in_partition ? base_slice_compare(piece->pkey, c->pkey) : 1;
-    if (base_pkey_len(piece->pkey) != piece->pkey.len || piece->pkey.len == 0 ||
-        piece->pkey.len > BASE_PKEY_LEN_MAX || order < 0)
+    int order = c->in_partition ? base_slice_compare(record->pkey, c->pkey) : 1;
+    if (base_pkey_len(record->pkey) != record->pkey.len || record->pkey.len == 0 ||
+        record->pkey.len > BASE_PKEY_LEN_MAX || order < 0)
         return false;
-    if (!piece->ckey.len)
+    if (!record->ckey.len)
         return true;
-    if (!ckey_is(piece->ckey, true) && !ckey_is(piece->ckey, false))
+    if (!ckey_is(record->ckey, true) && !ckey_is(record->ckey, false))
         return false;
-    if (order > 0 || !c->ckey.len || in_order(c->ckey, piece->ckey, c->reversed) <= 0)
+    if (order > 0 || !c->ckey.len || in_order(c->ckey, record->ckey, c->reversed) <= 0)
         return true;
-    size_t len = piece->ckey.len; /* allow the closing marker directly after the row */
-    return c->ckey.len == len && memcmp(c->ckey.data, piece->ckey.data, len - 1) == 0 &&
-           piece->ckey.data[len - 1] == BASE_KEY_AT &&
+    size_t len = record->ckey.len; /* allow the closing marker directly after the row */
+    return c->ckey.len == len && memcmp(c->ckey.data, record->ckey.data, len - 1) == 0 &&
+           record->ckey.data[len - 1] == BASE_KEY_AT &&
            c->ckey.data[len - 1] == (c->reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER);
 }
 
-bool repl_page_check(struct base_slice page, bool reversed, struct repl_page_end *end)
+bool base_page_check(struct base_slice page, bool reversed, struct base_page_end *end)
 {
     struct base_reader in = base_reader(page);
-    struct checking c = {.reversed = reversed, .open = BASE_DELETION_NONE};
-    struct piece piece;
-    *end = (struct repl_page_end){0};
+    struct validator c = {.reversed = reversed, .open = BASE_DELETION_NONE};
+    struct record record;
+    *end = (struct base_page_end){0};
     for (;;) {
         size_t at = page.len - base_reader_left(&in);
-        if (!get_record(&in, &piece))
+        if (!get_record(&in, &record))
             return false;
-        switch (piece.tag) {
-        case REPLI_PAGE_PARTITION:
-            if (!check_partition(&c, &piece))
+        switch (record.tag) {
+        case BASE_PAGE_PARTITION:
+            if (!check_partition(&c, &record))
                 return false;
             break;
-        case REPLI_PAGE_ROW:
-        case REPLI_PAGE_MARKER:
-            if (!check_item(&c, &piece))
+        case BASE_PAGE_ROW:
+        case BASE_PAGE_MARKER:
+            if (!check_item(&c, &record))
                 return false;
             break;
-        case REPLI_PAGE_END:
-        case REPLI_PAGE_MORE:
-        case REPLI_PAGE_BEFORE:
-        case REPLI_PAGE_AFTER:
-            if (!check_end(&c, &piece) || base_reader_left(&in))
+        case BASE_PAGE_END:
+        case BASE_PAGE_MORE:
+        case BASE_PAGE_BEFORE:
+        case BASE_PAGE_AFTER:
+            if (!check_end(&c, &record) || base_reader_left(&in))
                 return false;
-            *end = (struct repl_page_end){
-                piece.tag == REPLI_PAGE_MORE, piece.pkey, piece.ckey, piece.rows,
-                piece.partition_rows,         c.pkey,     at};
+            *end = (struct base_page_end){
+                record.tag == BASE_PAGE_MORE, record.pkey, record.ckey, record.rows,
+                record.partition_rows,        c.pkey,      at};
             return true;
         }
     }
 }
 
-static uint64_t part_width(uint64_t span)
+static uint64_t subrange_width(uint64_t span)
 {
-    return span / REPL_PAGE_PARTS + 1;
+    return span / BASE_PAGE_SUBRANGES + 1;
 }
 
-uint64_t repl_page_subrange_offset(uint64_t span, uint64_t i)
+uint64_t base_page_subrange_offset(uint64_t span, uint64_t i)
 {
-    uint64_t at = i < REPL_PAGE_PARTS ? i * part_width(span) : span;
+    uint64_t at = i < BASE_PAGE_SUBRANGES ? i * subrange_width(span) : span;
     return at < span ? at : span;
 }
 
-void repl_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
-                                uint64_t sums[REPL_PAGE_PARTS])
+void base_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
+                                uint64_t digests[BASE_PAGE_SUBRANGES])
 {
     struct base_reader in = base_reader(page);
-    struct piece piece;
-    uint64_t width = part_width((uint64_t)upto - (uint64_t)after), part = 0;
-    memset(sums, 0, REPL_PAGE_PARTS * sizeof *sums);
-    for (const uint8_t *at = in.p; get_record(&in, &piece); at = in.p) {
-        if (piece.tag == REPLI_PAGE_END || piece.tag == REPLI_PAGE_MORE)
+    struct record record;
+    uint64_t width = subrange_width((uint64_t)upto - (uint64_t)after), subrange = 0;
+    memset(digests, 0, BASE_PAGE_SUBRANGES * sizeof *digests);
+    for (const uint8_t *at = in.p; get_record(&in, &record); at = in.p) {
+        if (record.tag == BASE_PAGE_END || record.tag == BASE_PAGE_MORE)
             return;
-        if (piece.tag == REPLI_PAGE_PARTITION)
-            part = ((uint64_t)base_token_get(piece.pkey.data) - (uint64_t)after - 1) / width;
-        if (part < REPL_PAGE_PARTS) /* the digest depends on record order */
-            sums[part] = sums[part] * 31 + base_checksum(at, (size_t)(in.p - at));
+        if (record.tag == BASE_PAGE_PARTITION)
+            subrange = ((uint64_t)base_token_get(record.pkey.data) - (uint64_t)after - 1) / width;
+        if (subrange < BASE_PAGE_SUBRANGES) /* the digest depends on record order */
+            digests[subrange] = digests[subrange] * 31 + base_checksum(at, (size_t)(in.p - at));
     }
 }
 
-void repl_page_digest(struct base_slice page, uint8_t digest[REPL_PAGE_DIGEST_LEN])
+void base_page_digest(struct base_slice page, uint8_t digest[BASE_PAGE_DIGEST_LEN])
 {
-    _Static_assert(REPL_PAGE_DIGEST_LEN == BASE_DIGEST_LEN, "one kind of digest");
+    _Static_assert(BASE_PAGE_DIGEST_LEN == BASE_DIGEST_LEN, "one kind of digest");
     base_digest(page.data, page.len, digest);
 }
 
-int repl_page_end_compare(const struct repl_page_end *a, const struct repl_page_end *b,
+int base_page_end_compare(const struct base_page_end *a, const struct base_page_end *b,
                           bool reversed)
 {
     if (!a->more || !b->more)
@@ -243,7 +242,7 @@ int repl_page_end_compare(const struct repl_page_end *a, const struct repl_page_
 struct page_source {
     struct base_source source;
     struct base_reader in;
-    bool reversed, bounded, items_over, at_end;
+    bool reversed, bounded, items_ended, at_end;
     /* If `bounded`, where to stop. An empty `closing` includes the whole partition. */
     struct base_slice upto_pkey, closing;
     bool in_last; /* the current partition is `upto_pkey` */
@@ -253,7 +252,7 @@ struct page_source {
 
 static int fail_corrupt(struct page_source *s, struct base_err *err)
 {
-    s->at_end = s->items_over = true;
+    s->at_end = s->items_ended = true;
     return base_err_set(err, BASE_E_CORRUPT, "a page between nodes cannot be read");
 }
 
@@ -261,24 +260,24 @@ static int page_partition(struct base_source *source, struct base_partition *out
                           struct base_err *err)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
-    struct piece piece;
+    struct record record;
     *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
-    s->items_over = true;
+    s->items_ended = true;
     while (!s->at_end) {
-        if (!get_record(&s->in, &piece))
+        if (!get_record(&s->in, &record))
             return fail_corrupt(s, err);
-        if (piece.tag == REPLI_PAGE_ROW || piece.tag == REPLI_PAGE_MARKER)
+        if (record.tag == BASE_PAGE_ROW || record.tag == BASE_PAGE_MARKER)
             continue;
-        int order = s->bounded ? base_slice_compare(piece.pkey, s->upto_pkey) : -1;
-        if (piece.tag != REPLI_PAGE_PARTITION || order > 0) {
+        int order = s->bounded ? base_slice_compare(record.pkey, s->upto_pkey) : -1;
+        if (record.tag != BASE_PAGE_PARTITION || order > 0) {
             s->at_end = true;
             break;
         }
-        s->items_over = false;
+        s->items_ended = false;
         s->in_last = order == 0;
         s->open = BASE_DELETION_NONE;
         *out = (struct base_partition){
-            .pkey = piece.pkey, .deletion = piece.before, .static_row = piece.row};
+            .pkey = record.pkey, .deletion = record.before, .static_row = record.row};
         break;
     }
     return BASE_OK;
@@ -287,7 +286,7 @@ static int page_partition(struct base_source *source, struct base_partition *out
 /* Ends the partition at `upto`, and emits a closing marker if a range tombstone is open. */
 static int close_at_upto(struct page_source *s, struct base_item *out)
 {
-    s->items_over = true;
+    s->items_ended = true;
     if (base_deletion_is_none(s->open))
         return BASE_OK;
     *out = (struct base_item){.kind = BASE_ITEM_MARKER,
@@ -300,29 +299,29 @@ static int close_at_upto(struct page_source *s, struct base_item *out)
 static int page_next(struct base_source *source, struct base_item *out, struct base_err *err)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
-    struct piece piece;
+    struct record record;
     *out = (struct base_item){
         .kind = BASE_ITEM_END, .before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
-    if (s->items_over)
+    if (s->items_ended)
         return BASE_OK;
     struct base_reader before = s->in;
-    if (!get_record(&s->in, &piece))
+    if (!get_record(&s->in, &record))
         return fail_corrupt(s, err);
-    if (piece.tag != REPLI_PAGE_ROW && piece.tag != REPLI_PAGE_MARKER) {
+    if (record.tag != BASE_PAGE_ROW && record.tag != BASE_PAGE_MARKER) {
         s->in = before; /* leave the record for page_partition() */
-        s->items_over = true;
+        s->items_ended = true;
         return BASE_OK;
     }
-    if (s->in_last && s->closing.len && in_order(piece.ckey, s->closing, s->reversed) >= 0)
+    if (s->in_last && s->closing.len && in_order(record.ckey, s->closing, s->reversed) >= 0)
         return close_at_upto(s, out);
-    bool marker = piece.tag == REPLI_PAGE_MARKER;
+    bool marker = record.tag == BASE_PAGE_MARKER;
     if (marker)
-        s->open = s->reversed ? piece.before : piece.after;
+        s->open = s->reversed ? record.before : record.after;
     *out = (struct base_item){.kind = marker ? BASE_ITEM_MARKER : BASE_ITEM_ROW,
-                              .ckey = piece.ckey,
-                              .row = piece.row,
-                              .before = piece.before,
-                              .after = piece.after};
+                              .ckey = record.ckey,
+                              .row = record.row,
+                              .before = record.before,
+                              .after = record.after};
     return BASE_OK;
 }
 
@@ -333,20 +332,20 @@ static void page_close(struct base_source *source)
 
 static const struct base_source_ops page_source_ops = {page_partition, page_next, page_close};
 
-int repl_page_source(struct base_slice page, bool reversed, const struct repl_page_end *upto,
+int base_page_source(struct base_slice page, bool reversed, const struct base_page_end *upto,
                      struct base_source **out, struct base_err *err)
 {
     bool bounded = upto && upto->more;
-    size_t room = bounded ? upto->pkey.len + upto->ckey.len : 0;
+    size_t key_size = bounded ? upto->pkey.len + upto->ckey.len : 0;
     *out = NULL;
-    struct page_source *s = malloc(sizeof *s + room);
+    struct page_source *s = malloc(sizeof *s + key_size);
     if (!s)
         return base_err_no_memory(err, "a page");
     *s = (struct page_source){.source = {&page_source_ops},
                               .in = base_reader(page),
                               .reversed = reversed,
                               .bounded = bounded,
-                              .items_over = true,
+                              .items_ended = true,
                               .open = BASE_DELETION_NONE};
     if (bounded) {
         memcpy(s->key, upto->pkey.data, upto->pkey.len);
@@ -367,8 +366,8 @@ static bool range_is_empty(struct base_slice lo, struct base_slice hi)
 }
 
 /* Stores in `out` the parts of the command's slices that follow the bound `at` in read order. */
-static int narrow(const struct base_read *cmd, struct base_slice at, struct base_arena *arena,
-                  struct base_slices *out)
+static int narrow_slices(const struct base_read *cmd, struct base_slice at,
+                         struct base_arena *arena, struct base_slices *out)
 {
     struct base_range *ranges = base_arena_alloc(arena, (cmd->slices.count + 1) * sizeof *ranges);
     size_t count = 0;
@@ -381,8 +380,8 @@ static int narrow(const struct base_read *cmd, struct base_slice at, struct base
         if (cmd->reversed && (!hi.len || base_slice_compare(at, hi) < 0))
             hi = at;
         /* A slice that consists of this one bound has no rows. */
-        bool over = base_slice_equal(lo, hi) && base_slice_equal(lo, at);
-        if (!over && !range_is_empty(lo, hi))
+        bool is_single_bound = base_slice_equal(lo, hi) && base_slice_equal(lo, at);
+        if (!is_single_bound && !range_is_empty(lo, hi))
             ranges[count++] = (struct base_range){lo, hi};
     }
     *out = (struct base_slices){ranges, count};
@@ -406,7 +405,7 @@ static int rest_of_range(const struct base_read *cmd, struct base_slice pkey,
     return BASE_OK;
 }
 
-int repl_page_continue(const struct base_read *cmd, struct base_slice pkey, struct base_slice ckey,
+int base_page_continue(const struct base_read *cmd, struct base_slice pkey, struct base_slice ckey,
                        struct base_arena *arena, struct base_read *partition, bool *has_partition,
                        struct base_read *range, bool *has_range)
 {
@@ -419,7 +418,8 @@ int repl_page_continue(const struct base_read *cmd, struct base_slice pkey, stru
         *partition = *cmd;
         partition->start_pkey = (struct base_slice){0};
         partition->pkey = pkey;
-        int rc = narrow(cmd, closing_key(ckey, cmd->reversed, key), arena, &partition->slices);
+        int rc =
+            narrow_slices(cmd, closing_key(ckey, cmd->reversed, key), arena, &partition->slices);
         if (rc != BASE_OK)
             return rc;
         *has_partition = partition->slices.count > 0;

@@ -19,24 +19,24 @@ struct base_arena;
 struct base_read;
 struct base_source;
 
-#define REPL_PAGE_DIGEST_LEN 16 /* XXH3-128 */
+#define BASE_PAGE_DIGEST_LEN 16 /* XXH3-128 */
 
 /* The limits of a page. It ends at the first limit reached, but has at least one row or range
  * tombstone marker. */
-struct repl_page_limits {
+struct base_page_limits {
     uint64_t rows_max; /* live rows, as of now_s */
     /* Live rows per partition. The rest of the partition is skipped, and the page continues. */
     uint64_t partition_rows_max;
     uint64_t bytes_max;
     /* A partition with a live static row and no live row counts as one row. This matches base_rows
      * when the command has no slices or selects whole partitions
-     * (repl_page_counts_static_only()). */
-    bool static_alone;
+     * (base_page_counts_static_only()). */
+    bool count_static_only;
 };
-#define REPL_PAGE_LIMITS_NONE ((struct repl_page_limits){UINT64_MAX, UINT64_MAX, UINT64_MAX, true})
-/* Returns the value of `static_alone` in the page limits for `cmd`. */
-bool repl_page_counts_static_only(const struct base_read *cmd);
-struct repl_page_end {
+#define BASE_PAGE_LIMITS_NONE ((struct base_page_limits){UINT64_MAX, UINT64_MAX, UINT64_MAX, true})
+/* Returns the value of `count_static_only` in the page limits for `cmd`. */
+bool base_page_counts_static_only(const struct base_read *cmd);
+struct base_page_end {
     bool more; /* a limit ended the page */
     /* The last position in the page, borrowed from it. An empty `ckey` means the end of the
      * partition. Both are empty unless `more` is set. */
@@ -44,7 +44,7 @@ struct repl_page_end {
     uint64_t rows; /* live rows in the page, as counted by its writer */
     /* If `ckey` is set, the live rows of that partition, including those of earlier pages. */
     uint64_t partition_rows;
-    /* The last partition in the page, or empty. Set by repl_page_check(). */
+    /* The last partition in the page, or empty. Set by base_page_check(). */
     struct base_slice last_pkey;
     /* The length of the page without its end record. The bodies of consecutive pages can be
      * concatenated into the body of one page. */
@@ -52,10 +52,10 @@ struct repl_page_end {
 };
 
 /* Writes a page from one or more consecutive sources. The caller allocates it. */
-struct repl_page_writer {
+struct base_page_writer {
     struct base_buf *out;
     struct base_buf scratch; /* holds a row in canonical form */
-    struct repl_page_limits limits;
+    struct base_page_limits limits;
     struct base_purge purge;
     bool reversed;
     size_t start;        /* offset of the page in `out` */
@@ -63,7 +63,7 @@ struct repl_page_writer {
     bool any;            /* the page is not empty */
     bool static_counted; /* the last partition was counted for its static row only */
     uint64_t rows, partition_rows;
-    struct base_slice continued; /* from repl_page_add(); borrowed until the page is finished */
+    struct base_slice continued; /* from base_page_add(); borrowed until the page is finished */
     uint64_t rows_before;
     /* The last position, as offsets into `out`. A `ckey_len` of 0 means the end of the
      * partition. */
@@ -72,10 +72,10 @@ struct repl_page_writer {
     struct base_deletion near; /* the range tombstone that this marker closes */
     struct base_deletion open; /* the range tombstone open at the last position, as written */
 };
-/* Starts a page at the end of `out`. It must be ended with repl_page_finish() or
- * repl_page_abandon(). */
-void repl_page_begin(struct repl_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
-                     const struct repl_page_limits *limits, struct base_buf *out);
+/* Starts a page at the end of `out`. It must be ended with base_page_finish() or
+ * base_page_abandon(). */
+void base_page_begin(struct base_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
+                     const struct base_page_limits *limits, struct base_buf *out);
 /* Appends the contents of `source` until it is exhausted or a limit is reached. The source must be
  * raw and merged, keep tombstones and run in the page's direction. It is not closed. Expired cells
  * become tombstones, and tombstones older than `gc_before_s` are dropped.
@@ -83,52 +83,52 @@ void repl_page_begin(struct repl_page_writer *w, bool reversed, int64_t now_s, i
  * If the source's first partition is `continued` (which may be empty), earlier pages had
  * `rows_before` live rows of it. Returns LIMIT if a single row fits no page, NOMEM, CORRUPT or an
  * error of the source. */
-BASE_MUST int repl_page_add(struct repl_page_writer *w, struct base_source *source,
+BASE_MUST int base_page_add(struct base_page_writer *w, struct base_source *source,
                             struct base_slice continued, uint64_t rows_before,
                             struct base_err *err);
 /* Appends the end record and frees the writer's resources. If `end` is not NULL, it replaces the
  * writer's own end position and must not precede the last position written. */
-BASE_MUST int repl_page_finish(struct repl_page_writer *w, const struct repl_page_end *end,
+BASE_MUST int base_page_finish(struct base_page_writer *w, const struct base_page_end *end,
                                struct base_err *err);
 /* Frees the writer's resources and removes the unfinished page from the output buffer. */
-void repl_page_abandon(struct repl_page_writer *w);
+void base_page_abandon(struct base_page_writer *w);
 /* Writes a complete page from one source. Appends nothing on failure. */
-BASE_MUST int repl_page_write(struct base_source *source, bool reversed, int64_t now_s,
-                              int64_t gc_before_s, const struct repl_page_limits *limits,
+BASE_MUST int base_page_write(struct base_source *source, bool reversed, int64_t now_s,
+                              int64_t gc_before_s, const struct base_page_limits *limits,
                               struct base_buf *out, struct base_err *err);
 /* These functions build a page of live rows without a writer. Append each partition (its static row
  * may be empty) followed by its rows, and finally the end record. They validate nothing, so pass
- * the result to repl_page_check(). */
-BASE_MUST int repl_page_put_partition(struct base_buf *out, struct base_slice pkey,
+ * the result to base_page_check(). */
+BASE_MUST int base_page_put_partition(struct base_buf *out, struct base_slice pkey,
                                       struct base_slice static_row);
-BASE_MUST int repl_page_put_row(struct base_buf *out, struct base_slice ckey,
+BASE_MUST int base_page_put_row(struct base_buf *out, struct base_slice ckey,
                                 struct base_slice row);
 /* Appends the end record to a page body, such as one concatenated from other pages. */
-BASE_MUST int repl_page_put_end(struct base_buf *out, const struct repl_page_end *end);
+BASE_MUST int base_page_put_end(struct base_buf *out, const struct base_page_end *end);
 
 /* Validates a whole page, including key order, rows and markers, and stores its end in `end`.
  * Returns false if the page is malformed. */
-BASE_MUST bool repl_page_check(struct base_slice page, bool reversed, struct repl_page_end *end);
-/* The number of subranges for which repl_page_subrange_digests() computes digests. */
-#define REPL_PAGE_PARTS 64u
+BASE_MUST bool base_page_check(struct base_slice page, bool reversed, struct base_page_end *end);
+/* The number of subranges for which base_page_subrange_digests() computes digests. */
+#define BASE_PAGE_SUBRANGES 64u
 /* Splits the tokens (after, upto] into subranges of equal width and computes a digest of the page's
  * partitions in each. The page must have no partitions outside that range, and must have passed
- * repl_page_check() or have been written locally. */
-void repl_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
-                                uint64_t sums[REPL_PAGE_PARTS]);
+ * base_page_check() or have been written locally. */
+void base_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
+                                uint64_t digests[BASE_PAGE_SUBRANGES]);
 /* Returns the offset from `after` at which subrange `i` of a range of `span` tokens begins. For `i`
- * equal to REPL_PAGE_PARTS it returns the end of the range. */
-uint64_t repl_page_subrange_offset(uint64_t span, uint64_t i);
-void repl_page_digest(struct base_slice page, uint8_t digest[REPL_PAGE_DIGEST_LEN]);
-/* Opens a page as a source. `page` must have passed repl_page_check() and stay valid until the
+ * equal to BASE_PAGE_SUBRANGES it returns the end of the range. */
+uint64_t base_page_subrange_offset(uint64_t span, uint64_t i);
+void base_page_digest(struct base_slice page, uint8_t digest[BASE_PAGE_DIGEST_LEN]);
+/* Opens a page as a source. `page` must have passed base_page_check() and stay valid until the
  * source is closed. If `upto` is not NULL, the source stops after that position; the coordinator
  * uses this to merge only the part that all replicas have returned. Returns NOMEM on failure. */
-BASE_MUST int repl_page_source(struct base_slice page, bool reversed,
-                               const struct repl_page_end *upto, struct base_source **out,
+BASE_MUST int base_page_source(struct base_slice page, bool reversed,
+                               const struct base_page_end *upto, struct base_source **out,
                                struct base_err *err);
 /* Compares two page ends in the direction of the read. Returns a negative value, zero or a positive
  * value if `a` is before, at or after `b`. An end without `more` sorts after every position. */
-int repl_page_end_compare(const struct repl_page_end *a, const struct repl_page_end *b,
+int base_page_end_compare(const struct base_page_end *a, const struct base_page_end *b,
                           bool reversed);
 
 /* Computes the commands that resume `cmd` after the position (`pkey`, `ckey`), exclusive.
@@ -136,22 +136,22 @@ int repl_page_end_compare(const struct repl_page_end *a, const struct repl_page_
  * *has_partition and *has_range are false if there is nothing to read; *has_range is always false
  * for a single-partition command. New slices and keys are allocated in `arena`. Returns NOMEM on
  * failure. */
-BASE_MUST int repl_page_continue(const struct base_read *cmd, struct base_slice pkey,
+BASE_MUST int base_page_continue(const struct base_read *cmd, struct base_slice pkey,
                                  struct base_slice ckey, struct base_arena *arena,
                                  struct base_read *partition, bool *has_partition,
                                  struct base_read *range, bool *has_range);
 
 /* The low four bits give the record type. The flags indicate what follows the key. */
-enum repli_page_tag {
-    REPLI_PAGE_PARTITION = 1,
-    REPLI_PAGE_ROW = 2,
-    REPLI_PAGE_MARKER = 3,
-    REPLI_PAGE_END = 4,
-    REPLI_PAGE_MORE = 5,
-    REPLI_PAGE_DELETION = 0x10,
-    REPLI_PAGE_STATIC = 0x20, /* flags of PARTITION */
-    REPLI_PAGE_BEFORE = 0x10,
-    REPLI_PAGE_AFTER = 0x20, /* flags of MARKER */
+enum base_page_tag {
+    BASE_PAGE_PARTITION = 1,
+    BASE_PAGE_ROW = 2,
+    BASE_PAGE_MARKER = 3,
+    BASE_PAGE_END = 4,
+    BASE_PAGE_MORE = 5,
+    BASE_PAGE_DELETION = 0x10,
+    BASE_PAGE_STATIC = 0x20, /* flags of PARTITION */
+    BASE_PAGE_BEFORE = 0x10,
+    BASE_PAGE_AFTER = 0x20, /* flags of MARKER */
 };
 
 #endif

@@ -18,10 +18,10 @@
 #define ROW_LEN_MAX ((size_t)1 << 30)
 #define END_RESERVE_BYTES 128 /* bytes kept free for the page's end, not counting keys */
 
-void repl_page_begin(struct repl_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
-                     const struct repl_page_limits *limits, struct base_buf *out)
+void base_page_begin(struct base_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
+                     const struct base_page_limits *limits, struct base_buf *out)
 {
-    *w = (struct repl_page_writer){
+    *w = (struct base_page_writer){
         .out = out,
         .limits = *limits,
         .purge = {.now_s = now_s, .gc_before_s = gc_before_s, .purgeable_ts = INT64_MAX},
@@ -33,7 +33,7 @@ void repl_page_begin(struct repl_page_writer *w, bool reversed, int64_t now_s, i
     base_buf_init(&w->scratch, ROW_LEN_MAX);
 }
 
-bool repl_page_counts_static_only(const struct base_read *cmd)
+bool base_page_counts_static_only(const struct base_read *cmd)
 {
     const struct base_slices *slices = &cmd->slices;
     return slices->count == 0 ||
@@ -44,7 +44,7 @@ bool repl_page_counts_static_only(const struct base_read *cmd)
 
 /* Reserves space for an item of `bytes` bytes plus its tag, lengths and deletions. Returns LIMIT if
  * the item and an end record with keys of the given lengths would not both fit. */
-static int reserve(struct repl_page_writer *w, size_t bytes, size_t pkey_len, size_t ckey_len)
+static int reserve(struct base_page_writer *w, size_t bytes, size_t pkey_len, size_t ckey_len)
 {
     size_t need = bytes + 8 * BASE_VARINT_LEN_MAX,
            end = pkey_len + 2 * ckey_len + END_RESERVE_BYTES;
@@ -53,30 +53,30 @@ static int reserve(struct repl_page_writer *w, size_t bytes, size_t pkey_len, si
     return base_buf_reserve(w->out, need);
 }
 
-static void put_marker(struct repl_page_writer *w, struct base_slice ckey,
+static void put_marker(struct base_page_writer *w, struct base_slice ckey,
                        struct base_deletion before, struct base_deletion after)
 {
     uint8_t *tag = w->out->data + w->out->len, *p = base_put_bytes(tag + 1, ckey);
-    *tag = REPLI_PAGE_MARKER;
+    *tag = BASE_PAGE_MARKER;
     if (!base_deletion_is_none(before)) {
-        *tag |= REPLI_PAGE_BEFORE;
+        *tag |= BASE_PAGE_BEFORE;
         p = base_deletion_put(p, before);
     }
     if (!base_deletion_is_none(after)) {
-        *tag |= REPLI_PAGE_AFTER;
+        *tag |= BASE_PAGE_AFTER;
         p = base_deletion_put(p, after);
     }
     w->out->len = (size_t)(p - w->out->data);
 }
 
-static struct base_slice last_ckey(const struct repl_page_writer *w)
+static struct base_slice last_ckey(const struct base_page_writer *w)
 {
     return base_slice(w->out->data + w->ckey_at, w->ckey_len);
 }
 
 /* Closes the range tombstone that is open at the last position, if any. Space for this is
  * guaranteed (END_RESERVE_BYTES). */
-static int close_open(struct repl_page_writer *w)
+static int close_open(struct base_page_writer *w)
 {
     if (base_deletion_is_none(w->open))
         return BASE_OK;
@@ -105,14 +105,14 @@ static int close_open(struct repl_page_writer *w)
 
 /* Limits. */
 
-static bool is_full(const struct repl_page_writer *w)
+static bool is_full(const struct base_page_writer *w)
 {
     return w->any &&
            (w->rows >= w->limits.rows_max || w->out->len - w->start >= w->limits.bytes_max);
 }
 
 /* Returns whether the page may end at the last position (invariant 2). */
-static bool may_end(const struct repl_page_writer *w)
+static bool may_end(const struct base_page_writer *w)
 {
     return w->any && (!w->marker_at || !base_deletion_is_none(w->near));
 }
@@ -121,7 +121,7 @@ static bool may_end(const struct repl_page_writer *w)
 
 /* Stores in `out` the canonical form of the row after expiry and purging. The result is empty if
  * nothing is left. */
-static int canonicalize_row(struct repl_page_writer *w, struct base_slice row,
+static int canonicalize_row(struct base_page_writer *w, struct base_slice row,
                             struct base_slice *out, bool *live)
 {
     const uint8_t plain = BASE_ROW_LIVENESS | BASE_ROW_ORIGINALS;
@@ -143,7 +143,7 @@ static int canonicalize_row(struct repl_page_writer *w, struct base_slice row,
     return rc;
 }
 
-static struct base_deletion purge_deletion(const struct repl_page_writer *w,
+static struct base_deletion purge_deletion(const struct base_page_writer *w,
                                            struct base_deletion deletion)
 {
     return deletion.local_s < w->purge.gc_before_s ? BASE_DELETION_NONE : deletion;
@@ -158,30 +158,30 @@ struct partition {
 };
 
 /* Writes the partition record. The caller must have reserved the space. */
-static void put_partition(struct repl_page_writer *w, struct partition *part)
+static void put_partition(struct base_page_writer *w, struct partition *partition)
 {
     uint8_t *tag = w->out->data + w->out->len, *p = tag + 1;
-    *tag = REPLI_PAGE_PARTITION;
-    p = base_put_varint(p, part->pkey.len);
+    *tag = BASE_PAGE_PARTITION;
+    p = base_put_varint(p, partition->pkey.len);
     w->pkey_at = (size_t)(p - w->out->data);
-    w->pkey_len = part->pkey.len;
-    memcpy(p, part->pkey.data, part->pkey.len);
-    p += part->pkey.len;
-    if (!base_deletion_is_none(part->deletion)) {
-        *tag |= REPLI_PAGE_DELETION;
-        p = base_deletion_put(p, part->deletion);
+    w->pkey_len = partition->pkey.len;
+    memcpy(p, partition->pkey.data, partition->pkey.len);
+    p += partition->pkey.len;
+    if (!base_deletion_is_none(partition->deletion)) {
+        *tag |= BASE_PAGE_DELETION;
+        p = base_deletion_put(p, partition->deletion);
     }
-    if (part->static_row.len) {
-        *tag |= REPLI_PAGE_STATIC;
-        p = base_put_bytes(p, part->static_row);
+    if (partition->static_row.len) {
+        *tag |= BASE_PAGE_STATIC;
+        p = base_put_bytes(p, partition->static_row);
     }
     w->out->len = (size_t)(p - w->out->data);
     w->ckey_len = 0;
     w->marker_at = 0;
-    part->written = w->any = true;
+    partition->written = w->any = true;
 }
 
-static void put_item(struct repl_page_writer *w, const struct base_item *item,
+static void put_item(struct base_page_writer *w, const struct base_item *item,
                      struct base_slice row)
 {
     size_t at = w->out->len;
@@ -192,7 +192,7 @@ static void put_item(struct repl_page_writer *w, const struct base_item *item,
         w->open = w->reversed ? item->before : item->after;
     } else {
         uint8_t *p = w->out->data + at;
-        *p++ = REPLI_PAGE_ROW;
+        *p++ = BASE_PAGE_ROW;
         p = base_put_bytes(p, item->ckey);
         p = base_put_bytes(p, row);
         w->out->len = (size_t)(p - w->out->data);
@@ -200,8 +200,8 @@ static void put_item(struct repl_page_writer *w, const struct base_item *item,
     }
     struct base_reader in = base_reader(base_slice(w->out->data + at + 1, w->out->len - at - 1));
     struct base_slice ckey;
-    bool there = base_get_bytes(&in, &ckey);
-    BASE_ASSERT(there);
+    bool is_decoded = base_get_bytes(&in, &ckey);
+    BASE_ASSERT(is_decoded);
     w->ckey_at = (size_t)(ckey.data - w->out->data);
     w->ckey_len = ckey.len;
 }
@@ -216,47 +216,48 @@ static int too_large(int rc, size_t bytes, struct base_err *err)
 
 /* Reserves space for an item, and for its partition record if that is not written yet. Sets
  * w->ended instead if the page ends before this item. */
-static int reserve_or_end_page(struct repl_page_writer *w, const struct partition *part,
+static int reserve_or_end_page(struct base_page_writer *w, const struct partition *partition,
                                size_t ckey_len, size_t row_len, struct base_err *err)
 {
     /* the page must not end before a partition's first item */
-    bool begun = part->written && !w->ckey_len;
-    bool may = !begun && may_end(w);
-    w->ended = may && is_full(w);
+    bool begun = partition->written && !w->ckey_len;
+    bool can_end = !begun && may_end(w);
+    w->ended = can_end && is_full(w);
     if (w->ended)
         return BASE_OK;
     const size_t bytes = ckey_len + row_len;
-    int rc = reserve(w, bytes + (part->written ? 0 : part->pkey.len + part->static_row.len),
-                     part->pkey.len, ckey_len);
-    if (rc == BASE_E_LIMIT && may) {
+    int rc = reserve(
+        w, bytes + (partition->written ? 0 : partition->pkey.len + partition->static_row.len),
+        partition->pkey.len, ckey_len);
+    if (rc == BASE_E_LIMIT && can_end) {
         w->ended = true;
         return BASE_OK;
     }
     return rc == BASE_OK ? rc : too_large(rc, bytes, err);
 }
 
-static int add_item(struct repl_page_writer *w, struct partition *part,
+static int add_item(struct base_page_writer *w, struct partition *partition,
                     const struct base_item *item, struct base_slice row, struct base_err *err)
 {
-    int rc = reserve_or_end_page(w, part, item->ckey.len, row.len, err);
+    int rc = reserve_or_end_page(w, partition, item->ckey.len, row.len, err);
     if (rc != BASE_OK || w->ended)
         return rc;
-    if (!part->written)
-        put_partition(w, part);
+    if (!partition->written)
+        put_partition(w, partition);
     put_item(w, item, row);
     return BASE_OK;
 }
 
 /* Removes purgeable tombstones from a marker. Returns false if the marker then has no effect. */
-static bool purge_marker(const struct repl_page_writer *w, struct base_item *item)
+static bool purge_marker(const struct base_page_writer *w, struct base_item *item)
 {
     item->before = purge_deletion(w, item->before);
     item->after = purge_deletion(w, item->after);
     return !base_deletion_equal(item->before, item->after);
 }
 
-static int add_items(struct repl_page_writer *w, struct base_source *source, struct partition *part,
-                     struct base_err *err)
+static int add_items(struct base_page_writer *w, struct base_source *source,
+                     struct partition *partition, struct base_err *err)
 {
     struct base_item item;
     for (;;) {
@@ -273,7 +274,7 @@ static int add_items(struct repl_page_writer *w, struct base_source *source, str
         } else if (!purge_marker(w, &item)) {
             continue;
         }
-        rc = add_item(w, part, &item, row, err);
+        rc = add_item(w, partition, &item, row, err);
         if (rc != BASE_OK || w->ended)
             return rc;
         w->rows += live;
@@ -286,20 +287,20 @@ static int add_items(struct repl_page_writer *w, struct base_source *source, str
 
 /* Starts a partition. Applies expiry and purging to its deletion and static row, and writes the
  * partition record now if either of them requires it. */
-static int begin_partition(struct repl_page_writer *w, const struct base_partition *from,
-                           struct partition *part, struct base_buf *static_row,
+static int begin_partition(struct base_page_writer *w, const struct base_partition *from,
+                           struct partition *partition, struct base_buf *static_row,
                            struct base_err *err)
 {
     int rc = BASE_OK;
-    part->pkey = from->pkey;
-    part->deletion = purge_deletion(w, from->deletion);
+    partition->pkey = from->pkey;
+    partition->deletion = purge_deletion(w, from->deletion);
     if (from->static_row.len) {
         struct base_slice row;
-        rc = canonicalize_row(w, from->static_row, &row, &part->static_live);
+        rc = canonicalize_row(w, from->static_row, &row, &partition->static_live);
         base_buf_reset(static_row);
         if (rc == BASE_OK && row.len)
             rc = base_buf_put_slice(static_row, row); /* `scratch` is reused for the rows */
-        part->static_row = base_buf_view(static_row);
+        partition->static_row = base_buf_view(static_row);
     }
     if (rc != BASE_OK)
         return base_err_set(err, rc, "a page: a static row: %s", base_err_words(rc));
@@ -308,39 +309,40 @@ static int begin_partition(struct repl_page_writer *w, const struct base_partiti
      * come from different replicas, and the one with the newest static row may have none of the
      * remaining rows. */
     bool wants_rows = w->partition_rows == 0 || w->partition_rows < w->limits.partition_rows_max;
-    bool alone = !base_deletion_is_none(part->deletion) || (part->static_row.len && wants_rows);
-    if (!alone)
+    bool is_needed =
+        !base_deletion_is_none(partition->deletion) || (partition->static_row.len && wants_rows);
+    if (!is_needed)
         return BASE_OK; /* the partition is written with its first item, if any */
-    rc = reserve_or_end_page(w, part, 0, 0, err);
+    rc = reserve_or_end_page(w, partition, 0, 0, err);
     if (rc == BASE_OK && !w->ended)
-        put_partition(w, part);
+        put_partition(w, partition);
     return rc;
 }
 
-static int add_partition(struct repl_page_writer *w, struct base_source *source,
+static int add_partition(struct base_page_writer *w, struct base_source *source,
                          const struct base_partition *from, struct base_buf *static_row,
                          struct base_err *err)
 {
-    struct partition part = {0};
+    struct partition partition = {0};
     w->open = BASE_DELETION_NONE;
-    int rc = begin_partition(w, from, &part, static_row, err);
+    int rc = begin_partition(w, from, &partition, static_row, err);
     if (rc != BASE_OK || w->ended)
         return rc;
     if (w->partition_rows < w->limits.partition_rows_max)
-        rc = add_items(w, source, &part, err);
+        rc = add_items(w, source, &partition, err);
     if (rc != BASE_OK || w->ended)
         return rc;
-    w->static_counted =
-        part.written && w->partition_rows == 0 && part.static_live && w->limits.static_alone;
+    w->static_counted = partition.written && w->partition_rows == 0 && partition.static_live &&
+                        w->limits.count_static_only;
     w->rows += w->static_counted;
-    if (part.written) {
+    if (partition.written) {
         w->ckey_len = 0; /* the whole partition was written or skipped */
         w->marker_at = 0;
     }
     return BASE_OK;
 }
 
-int repl_page_add(struct repl_page_writer *w, struct base_source *source,
+int base_page_add(struct base_page_writer *w, struct base_source *source,
                   struct base_slice continued, uint64_t rows_before, struct base_err *err)
 {
     struct base_partition from;
@@ -378,27 +380,27 @@ static int put_two(struct base_buf *out, uint8_t tag, struct base_slice key, str
     return BASE_OK;
 }
 
-int repl_page_put_partition(struct base_buf *out, struct base_slice pkey,
+int base_page_put_partition(struct base_buf *out, struct base_slice pkey,
                             struct base_slice static_row)
 {
-    return put_two(out, REPLI_PAGE_PARTITION | (static_row.len ? REPLI_PAGE_STATIC : 0), pkey,
+    return put_two(out, BASE_PAGE_PARTITION | (static_row.len ? BASE_PAGE_STATIC : 0), pkey,
                    static_row);
 }
 
-int repl_page_put_row(struct base_buf *out, struct base_slice ckey, struct base_slice row)
+int base_page_put_row(struct base_buf *out, struct base_slice ckey, struct base_slice row)
 {
-    return put_two(out, REPLI_PAGE_ROW, ckey, row);
+    return put_two(out, BASE_PAGE_ROW, ckey, row);
 }
 
 /* The end record. */
 
-int repl_page_put_end(struct base_buf *out, const struct repl_page_end *end)
+int base_page_put_end(struct base_buf *out, const struct base_page_end *end)
 {
     int rc = base_buf_reserve(out, 5 * BASE_VARINT_LEN_MAX + end->pkey.len + end->ckey.len);
     if (rc != BASE_OK)
         return rc;
     uint8_t *p = out->data + out->len;
-    *p++ = end->more ? REPLI_PAGE_MORE : REPLI_PAGE_END;
+    *p++ = end->more ? BASE_PAGE_MORE : BASE_PAGE_END;
     p = base_put_varint(p, end->rows);
     if (end->more) {
         p = base_put_bytes(p, end->pkey);
@@ -410,36 +412,37 @@ int repl_page_put_end(struct base_buf *out, const struct repl_page_end *end)
     return BASE_OK;
 }
 
-int repl_page_finish(struct repl_page_writer *w, const struct repl_page_end *end,
+int base_page_finish(struct base_page_writer *w, const struct base_page_end *end,
                      struct base_err *err)
 {
-    struct repl_page_end own = {.more = w->ended, .rows = w->rows};
+    struct base_page_end position = {.more = w->ended, .rows = w->rows};
     int rc = BASE_OK;
     if (end) {
-        own.more = end->more;
-        own.pkey = end->pkey;
-        own.ckey = end->ckey;
+        position.more = end->more;
+        position.pkey = end->pkey;
+        position.ckey = end->ckey;
         if (w->any && end->ckey.len &&
-            base_slice_equal(own.pkey, base_slice(w->out->data + w->pkey_at, w->pkey_len))) {
-            own.partition_rows = w->partition_rows;
+            base_slice_equal(position.pkey, base_slice(w->out->data + w->pkey_at, w->pkey_len))) {
+            position.partition_rows = w->partition_rows;
             /* The partition continues and may yet have a live row, so do not count its static
              * row. */
-            own.rows -= w->static_counted;
-        } else if (end->ckey.len && base_slice_equal(own.pkey, w->continued)) {
-            own.partition_rows = w->rows_before; /* this page has nothing of that partition */
+            position.rows -= w->static_counted;
+        } else if (end->ckey.len && base_slice_equal(position.pkey, w->continued)) {
+            position.partition_rows = w->rows_before; /* this page has nothing of that partition */
         }
     } else if (w->ended) {
         if (w->ckey_len)
             rc = close_open(w);
-        size_t room = 5 * BASE_VARINT_LEN_MAX + w->pkey_len + w->ckey_len;
+        size_t end_size = 5 * BASE_VARINT_LEN_MAX + w->pkey_len + w->ckey_len;
         if (rc == BASE_OK)
-            rc = base_buf_reserve(w->out, room); /* reserve first: `own` points into `out` */
-        own.pkey = base_slice(w->out->data + w->pkey_at, w->pkey_len);
-        own.ckey = last_ckey(w);
-        own.partition_rows = w->partition_rows;
+            rc = base_buf_reserve(w->out,
+                                  end_size); /* reserve first: `position` points into `out` */
+        position.pkey = base_slice(w->out->data + w->pkey_at, w->pkey_len);
+        position.ckey = last_ckey(w);
+        position.partition_rows = w->partition_rows;
     }
     if (rc == BASE_OK)
-        rc = repl_page_put_end(w->out, &own);
+        rc = base_page_put_end(w->out, &position);
     base_buf_fini(&w->scratch);
     if (rc == BASE_OK)
         return rc;
@@ -447,22 +450,22 @@ int repl_page_finish(struct repl_page_writer *w, const struct repl_page_end *end
     return base_err_set(err, rc, "a page: %s", base_err_words(rc));
 }
 
-void repl_page_abandon(struct repl_page_writer *w)
+void base_page_abandon(struct base_page_writer *w)
 {
     base_buf_fini(&w->scratch);
     w->out->len = w->start;
 }
 
-int repl_page_write(struct base_source *source, bool reversed, int64_t now_s, int64_t gc_before_s,
-                    const struct repl_page_limits *limits, struct base_buf *out,
+int base_page_write(struct base_source *source, bool reversed, int64_t now_s, int64_t gc_before_s,
+                    const struct base_page_limits *limits, struct base_buf *out,
                     struct base_err *err)
 {
-    struct repl_page_writer w;
-    repl_page_begin(&w, reversed, now_s, gc_before_s, limits, out);
-    int rc = repl_page_add(&w, source, (struct base_slice){0}, 0, err);
+    struct base_page_writer w;
+    base_page_begin(&w, reversed, now_s, gc_before_s, limits, out);
+    int rc = base_page_add(&w, source, (struct base_slice){0}, 0, err);
     if (rc == BASE_OK)
-        rc = repl_page_finish(&w, NULL, err);
+        rc = base_page_finish(&w, NULL, err);
     else
-        repl_page_abandon(&w);
+        base_page_abandon(&w);
     return rc;
 }

@@ -263,7 +263,7 @@ static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
         base_buf_reset(last);
         rc = base_buf_put_slice(last, pkey);
         if (rc == BASE_OK)
-            rc = repl_page_put_partition(&rows->page, pkey, base_buf_view(&rows->row));
+            rc = base_page_put_partition(&rows->page, pkey, base_buf_view(&rows->row));
     }
     if (rc != BASE_OK || !is_row)
         return too_large(rc, err);
@@ -272,7 +272,7 @@ static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
         return rc;
     ++*count;
     return too_large(
-        repl_page_put_row(&rows->page, base_buf_view(&rows->ckey), base_buf_view(&rows->row)), err);
+        base_page_put_row(&rows->page, base_buf_view(&rows->ckey), base_buf_view(&rows->row)), err);
 }
 
 /* A row of the result, and the location of its partition key in rows->keys. */
@@ -328,7 +328,7 @@ int nodei_foreign_page_put(struct nodei_foreign_page *rows, const struct cql_res
                            struct base_err *err)
 {
     struct base_reader in = base_reader(result->rows);
-    struct repl_page_end end = {0};
+    struct base_page_end end = {0};
     size_t n = rows->selection->cell_count;
     struct cql_value *cells = malloc(n * sizeof *cells);
     struct base_buf last; /* key of the current partition */
@@ -343,8 +343,8 @@ int nodei_foreign_page_put(struct nodei_foreign_page *rows, const struct cql_res
         while (rc == BASE_OK && cql_next_row(&in, cells, n))
             rc = put(rows, cells, &last, &end.rows, err);
     if (rc == BASE_OK)
-        rc = too_large(repl_page_put_end(&rows->page, &end), err);
-    if (rc == BASE_OK && !repl_page_check(base_buf_view(&rows->page), rows->cmd->reversed, &end))
+        rc = too_large(base_page_put_end(&rows->page, &end), err);
+    if (rc == BASE_OK && !base_page_check(base_buf_view(&rows->page), rows->cmd->reversed, &end))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server's rows are not in the table's order");
     base_buf_fini(&last);
     free(cells);

@@ -110,7 +110,7 @@ static int take_page(struct nodei_loop_read *r, struct base_err *err)
     r->read->outcome = nodei_loop_outcome(r->client->node, &r->repl.outcome, false);
     int rc = nodei_loop_error(&r->repl.outcome, err);
     if (rc == BASE_OK)
-        rc = repl_page_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
+        rc = base_page_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
     if (rc == BASE_OK)
         rc = r->merge ? base_merge_reopen(r->merge, &page, 1, &options, err)
                       : base_merge_open(&page, 1, &options, &r->merge, err);

@@ -287,7 +287,7 @@ int nodei_txn_source_above(struct node_session *session, const struct base_read 
     int rc = find_oldest_buffered(session, cmd, &own_oldest, err);
     if (rc != BASE_OK || own_oldest == INT64_MAX)
         return rc;
-    rc = repl_page_source(page, cmd->reversed, NULL, &source, err);
+    rc = base_page_source(page, cmd->reversed, NULL, &source, err);
     if (rc == BASE_OK)
         rc = take_times(source, &unused, &stored_newest, err);
     session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);

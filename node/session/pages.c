@@ -36,7 +36,7 @@ static int take_page(struct nodei_pages *pages, struct base_err *err)
     BASE_ASSERT(pages->awaited && !pages->page);
     int rc = pages->ops->take(pages, &page, &pages->more, err);
     pages->awaited = rc == BASE_E_INTERRUPTED;
-    return rc == BASE_OK ? repl_page_source(page, pages->reversed, NULL, &pages->page, err) : rc;
+    return rc == BASE_OK ? base_page_source(page, pages->reversed, NULL, &pages->page, err) : rc;
 }
 
 /* Advances to the next page, or sets *end if there is none. */

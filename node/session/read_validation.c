@@ -150,9 +150,9 @@ struct round {
 static int take_page(struct base_transaction_read *read, struct base_buf *page,
                      struct base_err *err)
 {
-    static const struct repl_page_limits all = REPL_PAGE_LIMITS_NONE;
+    static const struct base_page_limits all = BASE_PAGE_LIMITS_NONE;
     base_buf_reset(page);
-    return repl_page_write(read->rows, read->cmd->reversed, read->cmd->now_s, INT64_MIN, &all, page,
+    return base_page_write(read->rows, read->cmd->reversed, read->cmd->now_s, INT64_MIN, &all, page,
                            err);
 }
 
@@ -197,11 +197,11 @@ static int add_read(struct round *round, const struct base_schema *schema,
                     struct base_err *err)
 {
     const size_t at = round->what.read_count;
-    struct repl_command decoded;
+    struct base_command decoded;
     const struct base_table *table = base_schema_table_by_id(schema, *table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "a table that was read has been dropped");
-    int rc = repl_command_decode(command, &round->arena, &decoded, err);
+    int rc = base_command_decode(command, &round->arena, &decoded, err);
     if (rc != BASE_OK)
         return rc;
     round->cmds[at] = decoded.cmd;
@@ -314,9 +314,9 @@ static int record_read(struct nodei_checked_reads *reads, struct read_list *list
 /* Appends the command in a form that does not depend on the time or the schema's epoch. */
 static int encode_command(const struct base_read *cmd, struct base_buf *out, struct base_err *err)
 {
-    struct repl_command command = {.cmd = *cmd, .limits = REPL_PAGE_LIMITS_NONE};
+    struct base_command command = {.cmd = *cmd, .limits = BASE_PAGE_LIMITS_NONE};
     command.cmd.now_s = 0;
-    return repl_command_encode(&command, out) == BASE_OK ? BASE_OK
+    return base_command_encode(&command, out) == BASE_OK ? BASE_OK
                                                          : base_err_no_memory(err, "read");
 }
 
@@ -326,10 +326,10 @@ static int read_scan(struct node_session *session, const struct base_table *tabl
 {
     const struct nodei_backend *backend = session->node->backend;
     struct nodei_stream stream = {0};
-    struct repl_command decoded;
+    struct base_command decoded;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = repl_command_decode(command, &arena, &decoded, err);
+    int rc = base_command_decode(command, &arena, &decoded, err);
     if (rc == BASE_OK) {
         decoded.cmd.now_s = node_now_s(session->node);
         const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
@@ -412,7 +412,7 @@ int nodei_checked_read(struct node_session *session, const struct base_table *ta
     if (rc == BASE_OK)
         rc = nodei_txn_source_above(session, cmd, base_buf_view(page), &sources[1], err);
     if (rc == BASE_OK) {
-        rc = repl_page_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
+        rc = base_page_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
         if (rc != BASE_OK && sources[1])
             sources[1]->ops->close(sources[1]);
     }

@@ -631,7 +631,7 @@ static int change_at_owner(struct node *node, const struct base_change *change,
 struct owner_pages {
     struct nodei_pages pages;
     struct node_session *session;
-    struct repl_command command;
+    struct base_command command;
     struct base_buf request;
     struct base_slice part; /* the entire request */
     int consistency;
@@ -658,7 +658,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&p->request, (uint8_t)p->consistency);
     if (rc == BASE_OK)
-        rc = repl_command_encode(&p->command, &p->request);
+        rc = base_command_encode(&p->command, &p->request);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "read: %s", base_err_words(rc));
     p->part = base_buf_view(&p->request);
@@ -670,7 +670,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
 }
 
 /* Advances the command so that the next page starts after `end`. */
-static int advance_command(struct owner_pages *p, const struct repl_page_end *end,
+static int advance_command(struct owner_pages *p, const struct base_page_end *end,
                            struct base_err *err)
 {
     base_buf_reset(&p->after);
@@ -690,7 +690,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 {
     struct owner_pages *p = of_owner(pages);
     struct base_buf *answer = &p->answers[p->at ^= 1];
-    struct repl_page_end end;
+    struct base_page_end end;
     bool first = !p->command.after_pkey.len;
     int rc = end_call(&p->call, answer, err);
     p->asked = false;
@@ -702,7 +702,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     }
     if (rc == BASE_OK)
         rc = parse_response(answer, page, err);
-    if (rc == BASE_OK && !repl_page_check(*page, p->command.cmd.reversed, &end))
+    if (rc == BASE_OK && !base_page_check(*page, p->command.cmd.reversed, &end))
         rc = base_err_set(err, BASE_E_CORRUPT, "the owner's page is damaged");
     if (rc != BASE_OK)
         return rc;
@@ -760,14 +760,14 @@ static int open_pages(struct node_session *session, const struct base_table *tab
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
     p->consistency = consistency;
-    p->command = (struct repl_command){
+    p->command = (struct base_command){
         .cmd = *cmd,
         .limits = {.rows_max = !filtered && !here && cmd->row_limit < NODEI_SHARE_PAGE_ROWS
                                    ? cmd->row_limit
                                    : NODEI_SHARE_PAGE_ROWS,
                    .partition_rows_max = here || filtered ? UINT64_MAX : cmd->partition_row_limit,
                    .bytes_max = NODEI_SHARE_PAGE_BYTES,
-                   .static_alone = repl_page_counts_static_only(cmd)},
+                   .count_static_only = base_page_counts_static_only(cmd)},
         .by_index = filtered && !here,
         .index = cmd->filters,
         .index_count = filtered && !here ? cmd->filter_count : 0,

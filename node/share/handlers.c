@@ -44,9 +44,9 @@ void nodei_handler_fini(struct nodei_handler *a)
 
 struct page {
     const struct base_table *table;
-    struct repl_command command;
+    struct base_command command;
     int consistency;
-    struct repl_page_writer writer;
+    struct base_page_writer writer;
 };
 
 /* Adds the rows of `source` to the page, applying the command's filters if it has by_index set.
@@ -54,21 +54,21 @@ struct page {
 static int add_rows(struct nodei_handler *a, struct page *p, const struct base_read *cmd,
                     struct base_source *source, bool *stopped, struct base_err *err)
 {
-    const struct repl_command *c = &p->command;
+    const struct base_command *c = &p->command;
     struct base_filtered filtered;
     *stopped = false;
     (void)a;
     if (!c->by_index)
-        return repl_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
+        return base_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
     int rc = base_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
     if (rc == BASE_OK)
-        rc = repl_page_add(&p->writer, &filtered.source, c->after_pkey, c->rows_before, err);
+        rc = base_page_add(&p->writer, &filtered.source, c->after_pkey, c->rows_before, err);
     *stopped = rc == BASE_OK && filtered.stopped && !p->writer.ended;
     if (*stopped) {
-        const struct repl_page_end end = {.more = true,
+        const struct base_page_end end = {.more = true,
                                           .pkey = base_buf_view(&filtered.pkey),
                                           .ckey = base_buf_view(&filtered.ckey)};
-        rc = repl_page_finish(&p->writer, &end, err);
+        rc = base_page_finish(&p->writer, &end, err);
     }
     base_filtered_fini(&filtered);
     return rc;
@@ -99,24 +99,24 @@ static int read_part(struct nodei_handler *a, struct page *p, struct base_read *
 static int read_page(struct nodei_handler *a, struct page *p, struct base_buf *out,
                      struct base_err *err)
 {
-    const struct repl_command *c = &p->command;
+    const struct base_command *c = &p->command;
     struct base_read partition, range = c->cmd;
     bool has_partition = false, has_range = true, stopped = false;
     int rc = BASE_OK;
     if (c->after_pkey.len &&
-        repl_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &a->arena, &partition,
+        base_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &a->arena, &partition,
                            &has_partition, &range, &has_range) != BASE_OK)
         return base_err_no_memory(err, "read");
-    repl_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
+    base_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
                     c->cmd.now_s - base_gc_grace(&p->table->options), &c->limits, out);
     if (has_partition)
         rc = read_part(a, p, &partition, &stopped, err);
     if (rc == BASE_OK && has_range && !stopped && !p->writer.ended)
         rc = read_part(a, p, &range, &stopped, err);
     if (rc == BASE_OK && !stopped)
-        rc = repl_page_finish(&p->writer, NULL, err);
+        rc = base_page_finish(&p->writer, NULL, err);
     if (rc != BASE_OK)
-        repl_page_abandon(&p->writer);
+        base_page_abandon(&p->writer);
     return rc;
 }
 
@@ -139,7 +139,7 @@ static int handle_page(struct nodei_handler *a, struct base_reader *in, struct b
         return base_err_set(err, BASE_E_CORRUPT, "read: cut off");
     p.consistency = consistency;
     int rc =
-        repl_command_decode(base_slice(in->p, base_reader_left(in)), &a->arena, &p.command, err);
+        base_command_decode(base_slice(in->p, base_reader_left(in)), &a->arena, &p.command, err);
     if (rc != BASE_OK)
         return rc;
     struct base_schema *schema = node_schema(a->node);

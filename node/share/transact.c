@@ -9,7 +9,7 @@
  *  - flags u8. Bit 0: a digest follows. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM,
  *    which an older owner also accepts.
  *  - optionally, the digest of the pages that the client has seen (16 bytes)
- *  - reads: count varint, then for each a varint length and an encoded repl_command
+ *  - reads: count varint, then for each a varint length and an encoded base_command
  *  - mutations: count varint, bytes
  *
  * The response is u8 1 if the mutations were applied. Otherwise it is u8 0, followed by a varint
@@ -50,13 +50,13 @@ static int put_page(struct txn_request *txn_request, const struct base_transacti
                     struct base_err *err)
 {
     const struct base_read *cmd = read->cmd;
-    struct repl_page_limits limits = BASE_CONTAINER(cmd, const struct repl_command, cmd)->limits;
-    struct repl_page_end end = {0};
+    struct base_page_limits limits = BASE_CONTAINER(cmd, const struct base_command, cmd)->limits;
+    struct base_page_end end = {0};
     struct base_buf page;
     limits.bytes_max = PAGES_BYTES_MAX;
     base_buf_init(&page, SIZE_MAX / 2);
-    int rc = repl_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
-    if (rc == BASE_OK && (!repl_page_check(base_buf_view(&page), cmd->reversed, &end) ||
+    int rc = base_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
+    if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), cmd->reversed, &end) ||
                           (end.more && end.rows < limits.rows_max)))
         rc = base_err_set(err, BASE_E_LIMIT,
                           "a transaction in a process that does not own the directory reads more "
@@ -103,13 +103,13 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
         return base_err_no_memory(err, "transaction");
     for (; t->read_count < count; t->read_count++) {
         struct base_transaction_read *read = &t->reads[t->read_count];
-        struct repl_command *command = base_arena_zalloc(&a->arena, sizeof *command);
+        struct base_command *command = base_arena_zalloc(&a->arena, sizeof *command);
         struct base_slice bytes;
         if (!command)
             return base_err_no_memory(err, "transaction");
         if (!base_get_bytes(in, &bytes))
             return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
-        int rc = repl_command_decode(bytes, &a->arena, command, err);
+        int rc = base_command_decode(bytes, &a->arena, command, err);
         if (rc != BASE_OK)
             return rc;
         read->cmd = &command->cmd;
@@ -186,14 +186,14 @@ static int put_reads(const struct base_transaction *t, struct base_buf *out, str
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
         const struct base_read *cmd = t->reads[i].cmd;
         const bool filtered = cmd->filter_count > 0;
-        const struct repl_command command = {
+        const struct base_command command = {
             .cmd = *cmd,
             .limits = {.rows_max = filtered ? UINT64_MAX : cmd->row_limit,
                        .partition_rows_max = filtered ? UINT64_MAX : cmd->partition_row_limit,
                        .bytes_max = PAGES_BYTES_MAX,
-                       .static_alone = repl_page_counts_static_only(cmd)}};
+                       .count_static_only = base_page_counts_static_only(cmd)}};
         base_buf_reset(&one);
-        rc = repl_command_encode(&command, &one);
+        rc = base_command_encode(&command, &one);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(out, base_buf_view(&one));
     }
@@ -207,12 +207,12 @@ static int open_rows(struct base_transaction_read *read, struct base_reader *in,
     const struct base_merge_options options = {
         .reversed = read->cmd->reversed,
         .purge = {.now_s = read->cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    struct repl_page_end end;
+    struct base_page_end end;
     struct base_source *source;
     struct base_slice page;
-    if (!base_get_bytes(in, &page) || !repl_page_check(page, read->cmd->reversed, &end))
+    if (!base_get_bytes(in, &page) || !base_page_check(page, read->cmd->reversed, &end))
         return base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
-    int rc = repl_page_source(page, read->cmd->reversed, NULL, &source, err);
+    int rc = base_page_source(page, read->cmd->reversed, NULL, &source, err);
     return rc == BASE_OK ? base_merge_open(&source, 1, &options, &read->rows, err) : rc;
 }
 

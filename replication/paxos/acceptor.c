@@ -141,7 +141,7 @@ static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct
 {
     struct base_source *source;
     int64_t oldest;
-    int rc = repl_page_source(page, false, NULL, &source, err);
+    int rc = base_page_source(page, false, NULL, &source, err);
     if (rc != BASE_OK)
         return rc;
     rc = base_overwrite_find_times(source, &oldest, newest, err);
@@ -153,9 +153,9 @@ static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct
  * memory. */
 static int consume(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
-    const struct repl_page_limits limits = {UINT64_MAX, UINT64_MAX, READ_BYTES_MAX, true};
+    const struct base_page_limits limits = {UINT64_MAX, UINT64_MAX, READ_BYTES_MAX, true};
     struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
-    struct repl_page_end end;
+    struct base_page_end end;
     struct base_buf page;
     int64_t newest = BASE_TS_NONE;
     if (request->reading_done)
@@ -165,9 +165,9 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
                                         request->since_us, &request->arena,
                                         &request->promise.summary, err);
     base_buf_init(&page, SIZE_MAX / 2);
-    int rc = repl_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
+    int rc = base_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
                              &page, err);
-    if (rc == BASE_OK && (!repl_page_check(base_buf_view(&page), false, &end) || end.more))
+    if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), false, &end) || end.more))
         rc = base_err_set(err, BASE_E_LIMIT,
                           "the rows that it looks at are more than %u MiB of one partition",
                           (unsigned)(READ_BYTES_MAX >> 20));
@@ -224,7 +224,7 @@ static int rows_command(struct repl *repl, struct repli_paxos_request *request,
 {
     const struct repli_instance *i = request->instance;
     const struct base_table *table = base_schema_table_by_id(repl->schema, i->table_id);
-    struct repl_command command = {.cmd = BASE_READ_INIT};
+    struct base_command command = {.cmd = BASE_READ_INIT};
     struct base_slice bytes;
     int rc = BASE_OK;
     if (!table) /* dropped while the request waited */
@@ -234,7 +234,7 @@ static int rows_command(struct repl *repl, struct repli_paxos_request *request,
                                         &command.cmd.slices);
     } else if (request->has_reads) {
         rc = base_get_bytes(&request->wanted_left, &bytes)
-                 ? repl_command_decode(bytes, &request->arena, &command, err)
+                 ? base_command_decode(bytes, &request->arena, &command, err)
                  : BASE_E_CORRUPT;
     } else {
         request->wanted_left = base_reader((struct base_slice){0});

@@ -28,7 +28,7 @@ int repli_round_rows(const struct repli_round *r, struct base_arena *arena, size
         const struct repli_vote *vote = &r->votes[i];
         if (!repli_vote_has_rows(vote) || !page_of(&vote->promise, read, &page))
             continue;
-        rc = repl_page_source(page, false, NULL, &pages[n], err);
+        rc = base_page_source(page, false, NULL, &pages[n], err);
         n += rc == BASE_OK;
     }
     if (rc == BASE_OK)
@@ -64,7 +64,7 @@ static int write_reversed_page(struct base_arena *arena, struct base_source *row
                                struct base_buf *page, struct base_err *err)
 {
     const struct stacked_row *top = NULL;
-    struct repl_page_end end = {0};
+    struct base_page_end end = {0};
     struct base_partition partition;
     int rc = rows->ops->partition(rows, &partition, err);
     if (rc == BASE_OK && partition.pkey.len)
@@ -72,11 +72,11 @@ static int write_reversed_page(struct base_arena *arena, struct base_source *row
     if (rc != BASE_OK)
         return rc;
     if (partition.pkey.len)
-        rc = repl_page_put_partition(page, partition.pkey, partition.static_row);
+        rc = base_page_put_partition(page, partition.pkey, partition.static_row);
     for (; rc == BASE_OK && top; top = top->previous, end.rows++)
-        rc = repl_page_put_row(page, top->ckey, top->row);
+        rc = base_page_put_row(page, top->ckey, top->row);
     if (rc == BASE_OK)
-        rc = repl_page_put_end(page, &end);
+        rc = base_page_put_end(page, &end);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "a reversed read");
 }
 
@@ -87,7 +87,7 @@ int repli_reverse_rows(struct base_arena *arena, struct base_source **rows, stru
     const int rc = write_reversed_page(arena, *rows, &page, err);
     (*rows)->ops->close(*rows);
     *rows = NULL;
-    return rc == BASE_OK ? repl_page_source(base_buf_view(&page), true, NULL, rows, err) : rc;
+    return rc == BASE_OK ? base_page_source(base_buf_view(&page), true, NULL, rows, err) : rc;
 }
 
 int repli_round_raise(const struct repli_round *r, struct base_slice mutation,

@@ -426,13 +426,13 @@ static int put_reads(struct transaction *t, const struct base_transaction *what,
     base_buf_init(&command, SIZE_MAX / 2);
     for (size_t i = 0; i < what->read_count && rc == BASE_OK; i++) {
         const struct base_transaction_read *read = &what->reads[i];
-        struct repl_command bytes = {.cmd = *read->cmd, .limits = REPL_PAGE_LIMITS_NONE};
+        struct base_command bytes = {.cmd = *read->cmd, .limits = BASE_PAGE_LIMITS_NONE};
         bytes.cmd.reversed = false; /* Acceptors only read forward. See open_read_rows(). */
         if (!base_uuid_equal(read->table->id, part->round.table_id) ||
             !base_slice_equal(read->cmd->pkey, part->round.pkey))
             continue;
         base_buf_reset(&command);
-        rc = repl_command_encode(&bytes, &command);
+        rc = base_command_encode(&bytes, &command);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(&wanted, base_buf_view(&command));
     }

@@ -71,7 +71,7 @@ bool repli_can_push_all_filters(const struct base_table *table, const struct bas
 
 int repli_select_replica_filters(struct repli_fetch *f)
 {
-    struct repl_command *r = &f->request;
+    struct base_command *r = &f->request;
     const struct base_read *cmd = &r->cmd;
     r->by_index = r->count = false;
     r->index_count = 0;
@@ -101,7 +101,7 @@ bool repli_needs_index_choice(const struct repli_fetch *f)
 
 int repli_index_choice_encode_request(struct repli_fetch *f)
 {
-    struct repl_command request = f->request;
+    struct base_command request = f->request;
     const struct base_read *cmd = &f->request.cmd;
     if (!reserve_filters(f))
         return BASE_E_NOMEM;
@@ -112,7 +112,7 @@ int repli_index_choice_encode_request(struct repli_fetch *f)
         if (base_index_can_narrow(f->table, cmd, &cmd->filters[i]))
             f->filters[request.index_count++] = cmd->filters[i];
     base_buf_reset(&f->body);
-    return repl_command_encode(&request, &f->body);
+    return base_command_encode(&request, &f->body);
 }
 
 void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_slice *answer)
@@ -183,11 +183,11 @@ static int add_unrepaired(struct key_collector *g, struct base_source *source,
 }
 
 static int add_page(struct key_collector *g, const struct repli_fetch *f,
-                    const struct repli_contact *c, const struct repl_page_end *end, bool of_rows)
+                    const struct repli_contact *c, const struct base_page_end *end, bool of_rows)
 {
     struct base_source *source;
     struct base_partition p;
-    int rc = repl_page_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source, NULL);
+    int rc = base_page_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source, NULL);
     if (rc != BASE_OK)
         return rc;
     while ((rc = source->ops->partition(source, &p, NULL)) == BASE_OK && p.pkey.len) {
@@ -250,7 +250,7 @@ int repli_collect_row_keys(struct repli_fetch *f)
     }
     struct key_collector g = {0};
     size_t n;
-    struct repl_page_end end = repli_smallest_end(f, &n);
+    struct base_page_end end = repli_smallest_end(f, &n);
     int rc = BASE_OK;
     base_buf_init(&g.bytes, ROW_KEYS_BYTES_MAX);
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next)

@@ -58,7 +58,7 @@ struct read_state {
     uint64_t unavailable_ns; /* when this page first found too few replicas; 0: it has not */
     bool stepping, again;
     bool has_merged; /* SERIAL: the last round's page was merged, and `merged` is its digest */
-    uint8_t merged[REPL_PAGE_DIGEST_LEN];
+    uint8_t merged[BASE_PAGE_DIGEST_LEN];
 };
 
 static void round_begin(struct read_state *s);
@@ -282,12 +282,13 @@ static void partition_round(struct read_state *s)
     }
     uint64_t bytes = s->repl->config.page_size_bytes;
     f->table = read->table;
-    f->request = (struct repl_command){
+    f->request = (struct base_command){
         .cmd = *cmd,
         .limits = {rows_wanted(s), partition_limit(s),
                    cmd->size_bytes_max < bytes ? cmd->size_bytes_max : bytes,
-                   repl_page_counts_static_only(cmd)},
-        .at_once = read->consistency == BASE_CL_ONE || read->consistency == BASE_CL_LOCAL_ONE,
+                   base_page_counts_static_only(cmd)},
+        .skip_paxos_wait =
+            read->consistency == BASE_CL_ONE || read->consistency == BASE_CL_LOCAL_ONE,
         .after_pkey = position_pkey(s),
         .after_ckey = position_ckey(s),
         .rows_before = s->has_position ? s->rows_before : 0,
@@ -420,8 +421,8 @@ static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetc
     int level = s->read->consistency;
     if ((level != BASE_CL_SERIAL && level != BASE_CL_LOCAL_SERIAL) || !f->differed)
         return true;
-    uint8_t digest[REPL_PAGE_DIGEST_LEN];
-    repl_page_digest(base_buf_view(&f->page), digest);
+    uint8_t digest[BASE_PAGE_DIGEST_LEN];
+    base_page_digest(base_buf_view(&f->page), digest);
     bool same = s->has_merged && memcmp(digest, s->merged, sizeof digest) == 0;
     memcpy(s->merged, digest, sizeof digest);
     s->has_merged = true;

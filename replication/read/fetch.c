@@ -108,10 +108,10 @@ static const char *copy_error_text(const struct base_message *reply, int rc, cha
 
 /* Returns whether the page stays within the requested keys and ends after the position that the
  * request resumed from. */
-static bool page_fits(const struct repli_fetch *f, const struct repl_page_end *end)
+static bool page_fits(const struct repli_fetch *f, const struct base_page_end *end)
 {
-    const struct repl_command *r = &f->request;
-    struct repl_page_end after = {.more = true, .pkey = r->after_pkey, .ckey = r->after_ckey};
+    const struct base_command *r = &f->request;
+    struct base_page_end after = {.more = true, .pkey = r->after_pkey, .ckey = r->after_ckey};
     const struct base_slice keys[] = {end->last_pkey,
                                       end->more ? end->pkey : (struct base_slice){0}};
     for (size_t i = 0; i < BASE_COUNT(keys); i++) {
@@ -121,7 +121,7 @@ static bool page_fits(const struct repli_fetch *f, const struct repl_page_end *e
                             : base_token_get(keys[i].data) > r->cmd.token_upto)
             return false;
     }
-    return !r->after_pkey.len || repl_page_end_compare(&after, end, r->cmd.reversed) < 0;
+    return !r->after_pkey.len || base_page_end_compare(&after, end, r->cmd.reversed) < 0;
 }
 
 static void contact_answered(struct repli_contact *c, struct base_slice body)
@@ -143,7 +143,7 @@ static void contact_answered(struct repli_contact *c, struct base_slice body)
         memcpy(c->digest, body.data, sizeof c->digest);
         c->has_digest = true;
     } else {
-        if (!repl_page_check(body, f->request.cmd.reversed, &c->end) || !page_fits(f, &c->end)) {
+        if (!base_page_check(body, f->request.cmd.reversed, &c->end) || !page_fits(f, &c->end)) {
             contact_failed(c, BASE_E_CORRUPT, "its page cannot be read");
             return;
         }
@@ -207,8 +207,8 @@ static void send_request(struct repli_contact *c, bool digest)
     struct repl *repl = f->repl;
     struct base_slice body = base_buf_view(&f->body);
     uint64_t now = repli_now(repl);
-    f->body.data[0] = (uint8_t)(digest ? f->body.data[0] | REPL_COMMAND_DIGEST
-                                       : f->body.data[0] & ~REPL_COMMAND_DIGEST);
+    f->body.data[0] = (uint8_t)(digest ? f->body.data[0] | BASE_COMMAND_DIGEST
+                                       : f->body.data[0] & ~BASE_COMMAND_DIGEST);
     c->asked_digest = digest;
     c->state = REPLI_CONTACT_PENDING;
     c->sent_ns = now;
@@ -331,7 +331,7 @@ static void timed_out(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Completes the fetch with the page in `from`, swapping buffers to avoid a copy. */
-static void finish_with_page(struct repli_fetch *f, struct base_buf *from, struct repl_page_end end)
+static void finish_with_page(struct repli_fetch *f, struct base_buf *from, struct base_page_end end)
 {
     struct base_buf swap = f->page;
     f->page = *from;
@@ -347,7 +347,7 @@ static bool encode_request(struct repli_fetch *f)
 {
     base_buf_reset(&f->body);
     if ((f->phase != REPLI_FETCH_FIRST || repli_select_replica_filters(f) == BASE_OK) &&
-        repl_command_encode(&f->request, &f->body) == BASE_OK)
+        base_command_encode(&f->request, &f->body) == BASE_OK)
         return true;
     base_err_no_memory(&f->err, "a read");
     finish(f, BASE_E_NOMEM);

@@ -256,14 +256,14 @@ static void page_end(struct repli_range *range, int rc, bool more)
 /* Completes the page. If `more` is set, its end position is range->end. */
 static void page_finish(struct repli_range *range, bool more, uint64_t partition_rows)
 {
-    struct repl_page_end all = {.more = more, .rows = range->result.rows};
+    struct base_page_end all = {.more = more, .rows = range->result.rows};
     if (more) {
         all.pkey = range->result.end_pkey = base_slice(range->end.data, range->end_pkey_len);
         all.ckey = range->result.end_ckey =
             base_slice(range->end.data + range->end_pkey_len, range->end.len - range->end_pkey_len);
         all.partition_rows = partition_rows;
     }
-    int rc = repl_page_put_end(&range->out, &all);
+    int rc = base_page_put_end(&range->out, &all);
     if (rc != BASE_OK)
         base_err_set(&range->result.err, rc, "a read: %s", base_err_words(rc));
     page_end(range, rc, more);
@@ -350,13 +350,14 @@ static int start_slot_fetch(struct slot *slot)
     if (slot->upto < upto && !put_remainder(slot, upto))
         return base_err_no_memory(&range->result.err, "a read");
     f->table = range->table;
-    f->request = (struct repl_command){
+    f->request = (struct base_command){
         .cmd = *range->cmd,
         .limits = {range->rows_wanted, range->partition_row_limit,
                    range->cmd->size_bytes_max < bytes ? range->cmd->size_bytes_max : bytes,
-                   repl_page_counts_static_only(range->cmd)},
-        .at_once = !range->read->copies && !range->cmd->unrepaired_s &&
-                   (range->consistency == BASE_CL_ONE || range->consistency == BASE_CL_LOCAL_ONE),
+                   base_page_counts_static_only(range->cmd)},
+        .skip_paxos_wait =
+            !range->read->copies && !range->cmd->unrepaired_s &&
+            (range->consistency == BASE_CL_ONE || range->consistency == BASE_CL_LOCAL_ONE),
     };
     f->request.cmd.token_after = slot->after;
     f->request.cmd.token_upto = slot->upto;
@@ -417,7 +418,7 @@ static int keep_end(struct repli_range *range, struct base_slice pkey, struct ba
  * ends at its last partition or, if it has none, at the smallest key of the subrange's last
  * token. */
 static int keep_end_of(struct repli_range *range, const struct slot *slot,
-                       const struct repl_page_end *end)
+                       const struct base_page_end *end)
 {
     uint8_t key[10] = {[9] = 0x01};
     if (end->more)
@@ -441,7 +442,7 @@ static int take_body(struct repli_range *range, struct repli_fetch *f)
     return BASE_OK;
 }
 
-static int set_slot_position(struct slot *slot, const struct repl_page_end *end)
+static int set_slot_position(struct slot *slot, const struct base_page_end *end)
 {
     base_buf_reset(&slot->position);
     slot->pkey_len = end->pkey.len;
@@ -474,7 +475,7 @@ static void emit_head_slot(struct repli_range *range)
 {
     struct slot *slot = range->head;
     struct repli_fetch *f = slot->fetch;
-    struct repl_page_end end = f->end;
+    struct base_page_end end = f->end;
     int rc = keep_end_of(range, slot, &end);
     bool ended_early = end.more;
     slot->rows += end.rows;
@@ -550,8 +551,8 @@ static void range_step(struct repli_range *range)
             continue;
         if (!range->head &&
             range->cut_all) { /* The range is exhausted or was empty, so this is the last page. */
-            struct repl_page_end end = {.rows = range->result.rows};
-            int rc = repl_page_put_end(&range->out, &end);
+            struct base_page_end end = {.rows = range->result.rows};
+            int rc = base_page_put_end(&range->out, &end);
             page_end(range, rc, false);
             continue;
         }

@@ -1,5 +1,5 @@
 /* Subrange digests, which locate a digest mismatch during anti-entropy repair. The page's token
- * range is split into REPL_PAGE_PARTS subranges, and every replica returns a digest of each. The
+ * range is split into BASE_PAGE_SUBRANGES subranges, and every replica returns a digest of each. The
  * first subrange that differs is split again, until little data is left. One differing row among
  * many thus costs a few small messages and one page of its neighbours. This serves the purpose of
  * Cassandra's Merkle trees, but the hashes are computed on demand.
@@ -17,7 +17,7 @@ static bool request_subranges(struct repli_fetch *f, int64_t after, int64_t upto
         return false;
     cmd->token_after = after;
     cmd->token_upto = upto;
-    f->request.parts = true;
+    f->request.subrange_digests = true;
     f->request.after_pkey = f->request.after_ckey = (struct base_slice){0};
     f->request.rows_before = 0;
     f->request.limits.bytes_max = UINT64_MAX;
@@ -26,7 +26,7 @@ static bool request_subranges(struct repli_fetch *f, int64_t after, int64_t upto
 
 bool repli_compare_begin(struct repli_fetch *f, const struct repli_contact *page)
 {
-    const struct repl_command *r = &f->request;
+    const struct base_command *r = &f->request;
     int64_t after = r->cmd.token_after, upto = r->cmd.token_upto;
     if (r->after_ckey.len)
         return false; /* the page starts inside a partition; restarting it would move backwards */
@@ -39,7 +39,7 @@ bool repli_compare_begin(struct repli_fetch *f, const struct repli_contact *page
     return f->compared_bytes > f->repair_bytes && request_subranges(f, after, upto);
 }
 
-/* Returns the first subrange whose digests differ, or REPL_PAGE_PARTS if there is none. */
+/* Returns the first subrange whose digests differ, or BASE_PAGE_SUBRANGES if there is none. */
 static uint64_t first_difference(const struct repli_fetch *f)
 {
     enum { SUM = sizeof(uint64_t) };
@@ -47,7 +47,7 @@ static uint64_t first_difference(const struct repli_fetch *f)
     uint64_t i = 0;
     while (first->state != REPLI_CONTACT_ANSWERED)
         first = first->next;
-    for (; i < REPL_PAGE_PARTS; i++)
+    for (; i < BASE_PAGE_SUBRANGES; i++)
         for (const struct repli_contact *c = first->next; c; c = c->next)
             if (c->state == REPLI_CONTACT_ANSWERED &&
                 memcmp(c->sums + i * SUM, first->sums + i * SUM, SUM) != 0)
@@ -60,22 +60,22 @@ bool repli_compare_next(struct repli_fetch *f)
     struct base_read *cmd = &f->request.cmd;
     uint64_t after = (uint64_t)cmd->token_after, span = (uint64_t)cmd->token_upto - after,
              i = first_difference(f);
-    f->request.parts = false;
+    f->request.subrange_digests = false;
     /* The replicas have converged, or two partitions share a token. Restore the original
      * request. */
-    if (i == REPL_PAGE_PARTS) {
+    if (i == BASE_PAGE_SUBRANGES) {
         f->request = f->asked;
         f->equal_bytes = 0;
         f->narrowed = false;
         return false;
     }
     f->narrowed = true;
-    f->equal_bytes += f->compared_bytes * i / REPL_PAGE_PARTS;
-    f->compared_bytes /= REPL_PAGE_PARTS;
-    cmd->token_after = (int64_t)(after + repl_page_subrange_offset(span, i));
+    f->equal_bytes += f->compared_bytes * i / BASE_PAGE_SUBRANGES;
+    f->compared_bytes /= BASE_PAGE_SUBRANGES;
+    cmd->token_after = (int64_t)(after + base_page_subrange_offset(span, i));
     if (f->compared_bytes > f->repair_bytes &&
         request_subranges(f, cmd->token_after,
-                          (int64_t)(after + repl_page_subrange_offset(span, i + 1))))
+                          (int64_t)(after + base_page_subrange_offset(span, i + 1))))
         return true;
     f->request.limits.bytes_max = f->repair_bytes; /* the page may extend into later subranges */
     return false;

@@ -39,16 +39,16 @@ struct repli_replica_read {
     struct repl *repl;
     struct repl_store_op op;
     struct base_arena arena; /* holds the request body and the decoded command */
-    struct repl_command request;
+    struct base_command request;
     struct base_read partition, range;
     bool has_partition, has_range;
     bool salvage;               /* as in struct repl_store_op */
     uint64_t fence;             /* the ring's fence epoch when the read was admitted */
     struct base_schema *schema; /* index reads: keeps the table alive for another thread */
-    struct repl_page_writer writer;
+    struct base_page_writer writer;
     bool writing;
     struct base_buf page;
-    uint8_t digest[REPL_PAGE_DIGEST_LEN]; /* the page's digest, if requested */
+    uint8_t digest[BASE_PAGE_DIGEST_LEN]; /* the page's digest, if requested */
     uint64_t *counts;                     /* index match counts, if requested instead of a page */
     int rc;
     struct base_err err;
@@ -94,10 +94,10 @@ struct repli_contact {
     int rc;
     bool has_page, has_digest;
     struct base_buf page;
-    struct repl_page_end end;
-    uint8_t digest[REPL_PAGE_DIGEST_LEN];
-    uint8_t sums[REPL_PAGE_PARTS * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
-    struct base_buf repair;                           /* encoded mutations that the replica lacks */
+    struct base_page_end end;
+    uint8_t digest[BASE_PAGE_DIGEST_LEN];
+    uint8_t sums[BASE_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
+    struct base_buf repair; /* encoded mutations that the replica lacks */
     size_t repair_count;
     bool is_repair_target; /* its page was merged, or it takes a repair for another replica */
     bool repair_failed;    /* its repair failed, and no substitute has been chosen yet */
@@ -121,7 +121,7 @@ struct repli_fetch {
     /* Parameters. They are set before the fetch starts and must stay valid until `done` is
      * called. */
     const struct base_table *table;
-    struct repl_command request;
+    struct base_command request;
     unsigned required;
     uint64_t deadline_ns;
     enum repl_lane lane;
@@ -153,7 +153,7 @@ struct repli_fetch {
     bool data_present;
     bool differed; /* the page was merged from pages that differed */
     struct base_buf page;
-    struct repl_page_end end; /* points into `page` */
+    struct base_page_end end; /* points into `page` */
     /* Private state. */
     enum repli_fetch_phase phase;
     uint64_t partition_rows_max; /* the original limit, which phase FULL removes from the request */
@@ -169,7 +169,7 @@ struct repli_fetch {
     struct base_buf merged;
     /* Repair only. The request was narrowed to fewer tokens than the original, `asked`. */
     bool narrowed;
-    struct repl_command asked;
+    struct base_command asked;
     uint64_t compared_bytes;
     uint8_t edge[10];
     struct repli_timer timer, speculation;
@@ -246,7 +246,7 @@ bool repli_can_push_all_filters(const struct base_table *table, const struct bas
 BASE_MUST int repli_collect_row_keys(struct repli_fetch *fetch);
 /* Returns the smallest end among the contacts' pages and, if `by_row_keys` is set, `row_keys_end`.
  * Stores the number of pages in *n (read_repair.c). */
-struct repl_page_end repli_smallest_end(const struct repli_fetch *fetch, size_t *n);
+struct base_page_end repli_smallest_end(const struct repli_fetch *fetch, size_t *n);
 
 /* Digest mismatches and read repair (read_repair.c). */
 
@@ -256,7 +256,7 @@ bool repli_pages_equal(struct repli_fetch *fetch, struct repli_contact *page);
 enum repli_pages { REPLI_PAGES_ALL, REPLI_PAGES_OWN, REPLI_PAGES_OTHERS };
 /* Opens the selected contacts' pages, up to `end`, as one source that keeps tombstones. */
 BASE_MUST int repli_merge_pages(const struct repli_fetch *fetch, enum repli_pages which,
-                                const struct repl_page_end *end, struct base_source **out,
+                                const struct base_page_end *end, struct base_source **out,
                                 struct base_err *err);
 /* Merges the contacts' pages into fetch->merged, up to the smallest page end. If `repair` is set,
  * also stores in each contact's `repair` buffer the mutations that its replica lacks. */

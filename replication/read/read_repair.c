@@ -311,7 +311,7 @@ int repli_repair_all(struct repli_fetch *f, struct repli_contact *c, struct base
     if (rc != BASE_OK)
         return rc;
     rc =
-        repl_page_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end, &merged, err);
+        base_page_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end, &merged, err);
     if (rc != BASE_OK) {
         nothing->ops->close(nothing);
         return rc;
@@ -328,30 +328,30 @@ static bool has_page(const struct repli_contact *c)
 }
 
 /* See invariant 1. */
-struct repl_page_end repli_smallest_end(const struct repli_fetch *f, size_t *n)
+struct base_page_end repli_smallest_end(const struct repli_fetch *f, size_t *n)
 {
-    struct repl_page_end least = {0};
+    struct base_page_end least = {0};
     *n = 0;
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
         if (!has_page(c))
             continue;
-        if (++*n == 1 || repl_page_end_compare(&c->end, &least, f->request.cmd.reversed) < 0)
+        if (++*n == 1 || base_page_end_compare(&c->end, &least, f->request.cmd.reversed) < 0)
             least = c->end;
     }
     if (f->by_row_keys && f->row_keys_more) { /* no keys after this position were requested */
-        struct repl_page_end end = {
+        struct base_page_end end = {
             .more = true,
             .pkey = base_slice(f->row_keys_end.data, f->row_keys_end_pkey_len),
             .ckey = base_slice(f->row_keys_end.data + f->row_keys_end_pkey_len,
                                f->row_keys_end.len - f->row_keys_end_pkey_len)};
-        if (repl_page_end_compare(&end, &least, f->request.cmd.reversed) < 0)
+        if (base_page_end_compare(&end, &least, f->request.cmd.reversed) < 0)
             least = end;
     }
     return least;
 }
 
 int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
-                      const struct repl_page_end *end, struct base_source **out,
+                      const struct base_page_end *end, struct base_source **out,
                       struct base_err *err)
 {
     const struct base_read *cmd = &f->request.cmd;
@@ -361,7 +361,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
         if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_OWN)))
             continue;
-        rc = repl_page_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened], err);
+        rc = base_page_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened], err);
         opened += rc == BASE_OK;
     }
     struct base_merge_options options = {
@@ -382,22 +382,22 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
 }
 
 static int write_merged(struct repli_fetch *f, struct base_source *source,
-                        const struct repl_page_end *end, struct base_err *err)
+                        const struct base_page_end *end, struct base_err *err)
 {
     const struct base_read *cmd = &f->request.cmd;
-    struct repl_page_limits limits = REPL_PAGE_LIMITS_NONE;
-    struct repl_page_writer w;
-    limits.static_alone = f->request.limits.static_alone;
+    struct base_page_limits limits = BASE_PAGE_LIMITS_NONE;
+    struct base_page_writer w;
+    limits.count_static_only = f->request.limits.count_static_only;
     /* The replicas' rows are merged now, so the per-partition limit can be applied. */
     limits.partition_rows_max = f->partition_rows_max;
     base_buf_reset(&f->merged);
-    repl_page_begin(&w, cmd->reversed, cmd->now_s, f->request.gc_before_s, &limits, &f->merged);
-    int rc = repl_page_add(&w, source, f->request.after_pkey, f->request.rows_before, err);
+    base_page_begin(&w, cmd->reversed, cmd->now_s, f->request.gc_before_s, &limits, &f->merged);
+    int rc = base_page_add(&w, source, f->request.after_pkey, f->request.rows_before, err);
     if (rc == BASE_OK)
-        rc = repl_page_finish(&w, end, err);
+        rc = base_page_finish(&w, end, err);
     else
-        repl_page_abandon(&w);
-    if (rc == BASE_OK && !repl_page_check(base_buf_view(&f->merged), cmd->reversed, &f->end))
+        base_page_abandon(&w);
+    if (rc == BASE_OK && !base_page_check(base_buf_view(&f->merged), cmd->reversed, &f->end))
         rc = base_err_set(err, BASE_E_CORRUPT, "read repair: the replicas' pages do not make one");
     return rc;
 }
@@ -406,10 +406,10 @@ static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, str
 {
     bool reversed = f->request.cmd.reversed;
     struct base_source *merged, *theirs;
-    int rc = repl_page_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
+    int rc = base_page_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
     if (rc != BASE_OK)
         return rc;
-    rc = repl_page_source(base_buf_view(&c->page), reversed, &f->end, &theirs, err);
+    rc = base_page_source(base_buf_view(&c->page), reversed, &f->end, &theirs, err);
     if (rc != BASE_OK) {
         merged->ops->close(merged);
         return rc;
@@ -422,7 +422,7 @@ static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, str
 int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
 {
     size_t n;
-    struct repl_page_end end = repli_smallest_end(f, &n);
+    struct base_page_end end = repli_smallest_end(f, &n);
     struct base_source *merged;
     BASE_ASSERT(n >= f->required);
     int rc = repli_merge_pages(f, REPLI_PAGES_ALL, &end, &merged, err);
@@ -531,11 +531,11 @@ bool repli_pages_equal(struct repli_fetch *f, struct repli_contact *page)
         if (c == page || c->state != REPLI_CONTACT_ANSWERED)
             continue;
         if (!page->has_digest) {
-            repl_page_digest(base_buf_view(&page->page), page->digest);
+            base_page_digest(base_buf_view(&page->page), page->digest);
             page->has_digest = true;
         }
         if (c->has_page && !c->has_digest) {
-            repl_page_digest(base_buf_view(&c->page), c->digest);
+            base_page_digest(base_buf_view(&c->page), c->digest);
             c->has_digest = true;
         }
         if (memcmp(page->digest, c->digest, sizeof page->digest) != 0)

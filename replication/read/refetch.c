@@ -71,7 +71,7 @@ struct repli_refetch {
      */
     struct base_buf group;
     size_t lacking_len, lacking_count, deletion_count;
-    uint8_t suspected[REPL_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
+    uint8_t suspected[BASE_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
     struct repl_store_op write;
 };
 
@@ -218,7 +218,7 @@ static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out
         repli_merge_pages(f, self ? REPLI_PAGES_OWN : REPLI_PAGES_OTHERS, &f->end, &part, &f->err);
     if (rc != BASE_OK)
         return rc;
-    rc = repl_page_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
+    rc = base_page_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
     if (rc == BASE_OK)
         return repli_repair_difference(f->table->id, false, merged, part, out, count, &f->err);
     part->ops->close(part);
@@ -253,7 +253,7 @@ static void query_fences(struct repli_refetch *r);
 static void end_page(struct repl_store_op *op)
 {
     struct repli_refetch *r = op->ctx;
-    const struct repl_page_end *end = &r->fetch->end;
+    const struct base_page_end *end = &r->fetch->end;
     const uint64_t rate = r->repl->config.stream_bytes_s;
     const bool has_unfenced = r->fenced_count < r->source_count;
     if (op->rc != BASE_OK) {
@@ -286,8 +286,8 @@ static void end_page(struct repl_store_op *op)
 /* Returns whether the page's deletions were the same in the previous fetch (invariant 3). */
 static bool confirm_deletions(struct repli_refetch *r)
 {
-    uint8_t digest[REPL_PAGE_DIGEST_LEN];
-    repl_page_digest(base_slice(r->group.data + r->lacking_len, r->group.len - r->lacking_len),
+    uint8_t digest[BASE_PAGE_DIGEST_LEN];
+    base_page_digest(base_slice(r->group.data + r->lacking_len, r->group.len - r->lacking_len),
                      digest);
     bool same = memcmp(digest, r->suspected, sizeof digest) == 0;
     memcpy(r->suspected, digest, sizeof digest);
@@ -350,14 +350,14 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     base_buf_reset(&r->group);
     r->lacking_len = r->lacking_count = r->deletion_count = 0;
     f->table = r->table;
-    f->request = (struct repl_command){.cmd = BASE_READ_INIT, .limits = REPL_PAGE_LIMITS_NONE};
+    f->request = (struct base_command){.cmd = BASE_READ_INIT, .limits = BASE_PAGE_LIMITS_NONE};
     f->request.cmd.table_id = r->table_id;
     f->request.cmd.token_after = r->after;
     f->request.cmd.token_upto = r->upto;
     f->request.cmd.slices = base_slices_all;
     /* An open Paxos round is completed by its acceptors. Waiting for it could deadlock, because its
      * write may be refused until this range has healed. */
-    f->request.at_once = true;
+    f->request.skip_paxos_wait = true;
     f->request.cmd.now_s = repli_now_s(repl);
     f->request.limits.bytes_max =
         repl->config.page_size_bytes < PAGE_BYTES ? repl->config.page_size_bytes : PAGE_BYTES;

@@ -49,7 +49,7 @@ static struct repli_replica_read *read_new(struct repl *repl)
 void repli_replica_read_put(struct repl *repl, struct repli_replica_read *r)
 {
     if (r->writing)
-        repl_page_abandon(&r->writer);
+        base_page_abandon(&r->writer);
     r->writing = false;
     r->in = NULL;
     r->done = NULL;
@@ -157,11 +157,11 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
 static int write_subrange_digests(struct repli_replica_read *r, struct base_err *err)
 {
     const struct base_read *cmd = &r->request.cmd;
-    uint64_t sums[REPL_PAGE_PARTS];
+    uint64_t sums[BASE_PAGE_SUBRANGES];
     int rc = BASE_OK;
-    repl_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto, sums);
+    base_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto, sums);
     base_buf_reset(&r->page);
-    for (size_t i = 0; i < REPL_PAGE_PARTS && rc == BASE_OK; i++)
+    for (size_t i = 0; i < BASE_PAGE_SUBRANGES && rc == BASE_OK; i++)
         rc = base_buf_put_le64(&r->page, sums[i]);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "a read");
 }
@@ -171,16 +171,16 @@ static int write_subrange_digests(struct repli_replica_read *r, struct base_err 
 static int end_page(struct repli_replica_read *r, const struct base_filtered *stopped,
                     struct base_err *err)
 {
-    struct repl_page_end end = {.more = true};
+    struct base_page_end end = {.more = true};
     if (stopped) {
         end.pkey = base_buf_view(&stopped->pkey);
         end.ckey = base_buf_view(&stopped->ckey);
     }
     r->writing = false;
-    int rc = repl_page_finish(&r->writer, stopped ? &end : NULL, err);
+    int rc = base_page_finish(&r->writer, stopped ? &end : NULL, err);
     if (rc == BASE_OK && r->request.digest)
-        repl_page_digest(base_buf_view(&r->page), r->digest);
-    return rc == BASE_OK && r->request.parts ? write_subrange_digests(r, err) : rc;
+        base_page_digest(base_buf_view(&r->page), r->digest);
+    return rc == BASE_OK && r->request.subrange_digests ? write_subrange_digests(r, err) : rc;
 }
 
 /* Returns whether the read is cheap, because it selects rows by key or only a few rows of one
@@ -215,7 +215,7 @@ static int consume_by_index(struct repl_store_op *op, struct base_source *source
                                 base_schema_table_by_id(r->schema, op->cmd->table_id), source,
                                 UNMATCHED_ROWS_MAX, err);
     if (rc == BASE_OK)
-        rc = repl_page_add(&r->writer, &filtered.source, r->request.after_pkey,
+        rc = base_page_add(&r->writer, &filtered.source, r->request.after_pkey,
                            r->request.rows_before, err);
     bool stopped = filtered.stopped && !r->writer.ended;
     if (rc == BASE_OK && (stopped || !has_range_left(r, op)))
@@ -230,7 +230,7 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
     struct repli_replica_read *r = op->ctx;
     if (r->request.by_index)
         return consume_by_index(op, source, err);
-    int rc = repl_page_add(&r->writer, source, r->request.after_pkey, r->request.rows_before, err);
+    int rc = base_page_add(&r->writer, source, r->request.after_pkey, r->request.rows_before, err);
     return rc != BASE_OK || has_range_left(r, op) ? rc : end_page(r, NULL, err);
 }
 
@@ -362,12 +362,12 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
     /* A coordinator that retries after CLOSED would otherwise wait for a subsystem that is gone. */
     if (repl->closing && r->rc == BASE_OK)
         r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node closes");
-    if (BASE_UNLIKELY(repl->is_abstaining) && r->rc == BASE_OK && !r->request.at_once &&
+    if (BASE_UNLIKELY(repl->is_abstaining) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
         !repl->decisions->may_read(repl, &r->request.cmd))
         r->rc = base_err_set(&r->err, BASE_E_BUSY,
                              "this replica has lost Paxos state and serves only reads at ONE until "
                              "the range's other replicas have completed all earlier rounds");
-    if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.at_once &&
+    if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
         repl->decisions->read_waits(repl, &r->request.cmd, &r->wait))
         return false;
     return go_on(r);
@@ -393,12 +393,12 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
     r->counts = NULL;
     int rc = base_arena_copy(&r->arena, body, &own);
     if (rc == BASE_OK)
-        rc = repl_command_decode(own, &r->arena, &r->request, &r->err);
+        rc = base_command_decode(own, &r->arena, &r->request, &r->err);
     else
         base_err_set(&r->err, rc, "a read: %s", base_err_words(rc));
     if (rc != BASE_OK || (rc = admit_command(repl, r)) != BASE_OK)
         return rc;
-    const struct repl_command *request = &r->request;
+    const struct base_command *request = &r->request;
     if (request->count) {
         r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
         return r->counts ? BASE_OK : base_err_no_memory(&r->err, "a read");
@@ -407,22 +407,22 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
     r->has_range = true;
     r->range = request->cmd;
     if (request->after_pkey.len)
-        rc = repl_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
+        rc = base_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
                                 &r->partition, &r->has_partition, &r->range, &r->has_range);
     if (rc != BASE_OK)
         return base_err_set(&r->err, rc, "a read: %s", base_err_words(rc));
-    struct repl_page_limits limits = request->limits;
+    struct base_page_limits limits = request->limits;
     if (limits.bytes_max > REPLI_READ_BYTES_MAX)
         limits.bytes_max = REPLI_READ_BYTES_MAX;
-    repl_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
+    base_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
                     &limits, &r->page);
     r->writing = true;
     if (r->has_partition || r->has_range)
         return BASE_OK;
     r->writing = false; /* nothing is left to read, so the page is empty */
-    rc = repl_page_finish(&r->writer, NULL, &r->err);
+    rc = base_page_finish(&r->writer, NULL, &r->err);
     if (rc == BASE_OK && request->digest)
-        repl_page_digest(base_buf_view(&r->page), r->digest);
+        base_page_digest(base_buf_view(&r->page), r->digest);
     return rc;
 }
 

@@ -116,7 +116,7 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
     struct base_source *source;
     struct base_partition partition;
     struct base_item item = {.kind = BASE_ITEM_END};
-    int rc = repl_page_source(lookup->read.page, false, NULL, &source, &c->err);
+    int rc = base_page_source(lookup->read.page, false, NULL, &source, &c->err);
     if (rc != BASE_OK)
         return rc;
     rc = source->ops->partition(source, &partition, &c->err);
@@ -301,7 +301,7 @@ static void start_page(struct repli_keyspace_scan *walk)
         .out = &c->deletions};
     c->partition = (struct base_partition){0};
     c->bytes_read = walk->read.page.len;
-    c->rc = repl_page_source(walk->read.page, false, NULL, &c->page, &c->err);
+    c->rc = base_page_source(walk->read.page, false, NULL, &c->page, &c->err);
     schedule(c, 0, take_step);
 }
 

@@ -232,14 +232,14 @@ static int take_page(struct repli_copy *copy, size_t *count, struct base_err *er
 {
     static const struct base_merge_options keep = {.keep_tombstones = true};
     struct base_source *rows, *nothing;
-    struct repl_page_end end;
+    struct base_page_end end;
     base_buf_reset(&copy->group);
-    if (!repl_page_check(copy->walk.read.page, false, &end))
+    if (!base_page_check(copy->walk.read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "the page is damaged");
     int rc = base_merge_open(NULL, 0, &keep, &nothing, err);
     if (rc != BASE_OK)
         return rc;
-    rc = repl_page_source(copy->walk.read.page, false, NULL, &rows, err);
+    rc = base_page_source(copy->walk.read.page, false, NULL, &rows, err);
     if (rc != BASE_OK) {
         nothing->ops->close(nothing);
         return rc;

@@ -21,14 +21,14 @@ static void require(bool holds)
 
 /* Iterates over a page, up to `upto` if given. If `positions` is not NULL, records up to
  * POSITIONS_MAX positions there and returns their number. */
-static size_t walk(struct base_slice page, bool reversed, const struct repl_page_end *upto,
-                   struct repl_page_end *positions)
+static size_t walk(struct base_slice page, bool reversed, const struct base_page_end *upto,
+                   struct base_page_end *positions)
 {
     struct base_source *source;
     struct base_partition part;
     struct base_item item;
     size_t n = 0;
-    require(repl_page_source(page, reversed, upto, &source, NULL) == BASE_OK);
+    require(base_page_source(page, reversed, upto, &source, NULL) == BASE_OK);
     for (;;) {
         require(source->ops->partition(source, &part, NULL) == BASE_OK);
         if (!part.pkey.len)
@@ -42,7 +42,7 @@ static size_t walk(struct base_slice page, bool reversed, const struct repl_page
             }
             if (positions && n < POSITIONS_MAX)
                 positions[n++] =
-                    (struct repl_page_end){.more = true, .pkey = part.pkey, .ckey = item.ckey};
+                    (struct base_page_end){.more = true, .pkey = part.pkey, .ckey = item.ckey};
         } while (item.kind != BASE_ITEM_END);
         require(base_deletion_is_none(open));
     }
@@ -52,41 +52,41 @@ static size_t walk(struct base_slice page, bool reversed, const struct repl_page
 
 static void fuzz_page(struct base_slice page, bool reversed)
 {
-    struct repl_page_end end, again, positions[POSITIONS_MAX];
+    struct base_page_end end, again, positions[POSITIONS_MAX];
     struct base_source *source;
     struct base_buf out;
-    if (!repl_page_check(page, reversed, &end))
+    if (!base_page_check(page, reversed, &end))
         return;
     size_t n = walk(page, reversed, NULL, positions);
     for (size_t i = 0; i < n; i++) /* The positions point into the page. */
         (void)walk(page, reversed, &positions[i], NULL);
     base_buf_init(&out, 1 << 26);
-    require(repl_page_source(page, reversed, NULL, &source, NULL) == BASE_OK);
-    require(repl_page_write(source, reversed, 1000, 500, &REPL_PAGE_LIMITS_NONE, &out, NULL) ==
+    require(base_page_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    require(base_page_write(source, reversed, 1000, 500, &BASE_PAGE_LIMITS_NONE, &out, NULL) ==
             BASE_OK);
     source->ops->close(source);
-    require(repl_page_check(base_buf_view(&out), reversed, &again));
+    require(base_page_check(base_buf_view(&out), reversed, &again));
     base_buf_reset(&out);
-    require(repl_page_source(page, reversed, NULL, &source, NULL) == BASE_OK);
-    struct repl_page_limits limits = {.rows_max = 1, .partition_rows_max = 1, .bytes_max = 1};
-    require(repl_page_write(source, reversed, 1000, INT64_MIN, &limits, &out, NULL) == BASE_OK);
+    require(base_page_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    struct base_page_limits limits = {.rows_max = 1, .partition_rows_max = 1, .bytes_max = 1};
+    require(base_page_write(source, reversed, 1000, INT64_MIN, &limits, &out, NULL) == BASE_OK);
     source->ops->close(source);
-    require(repl_page_check(base_buf_view(&out), reversed, &again));
+    require(base_page_check(base_buf_view(&out), reversed, &again));
     base_buf_fini(&out);
 }
 
 /* Checks that the command survives encoding and decoding. */
-static void require_command(const struct repl_command *request, struct base_buf *out)
+static void require_command(const struct base_command *request, struct base_buf *out)
 {
-    struct repl_command again;
+    struct base_command again;
     struct base_arena arena;
     struct base_buf twice;
     base_arena_init(&arena);
     base_buf_init(&twice, 1 << 24);
     base_buf_reset(out);
-    require(repl_command_encode(request, out) == BASE_OK);
-    require(repl_command_decode(base_buf_view(out), &arena, &again, NULL) == BASE_OK);
-    require(repl_command_encode(&again, &twice) == BASE_OK);
+    require(base_command_encode(request, out) == BASE_OK);
+    require(base_command_decode(base_buf_view(out), &arena, &again, NULL) == BASE_OK);
+    require(base_command_encode(&again, &twice) == BASE_OK);
     require(base_slice_equal(base_buf_view(out), base_buf_view(&twice)));
     base_buf_fini(&twice);
     base_arena_fini(&arena);
@@ -94,18 +94,18 @@ static void require_command(const struct repl_command *request, struct base_buf 
 
 static void fuzz_command(struct base_slice body)
 {
-    struct repl_command request;
+    struct base_command request;
     struct base_arena arena;
     struct base_buf out;
     base_arena_init(&arena);
     base_buf_init(&out, 1 << 24);
-    if (repl_command_decode(body, &arena, &request, NULL) == BASE_OK) {
+    if (base_command_decode(body, &arena, &request, NULL) == BASE_OK) {
         require_command(&request, &out);
         if (request.after_pkey.len) {
-            struct repl_command rest = {.limits = request.limits},
+            struct base_command rest = {.limits = request.limits},
                                 behind = {.limits = request.limits};
             bool has_rest, has_behind;
-            require(repl_page_continue(&request.cmd, request.after_pkey, request.after_ckey, &arena,
+            require(base_page_continue(&request.cmd, request.after_pkey, request.after_ckey, &arena,
                                        &rest.cmd, &has_rest, &behind.cmd, &has_behind) == BASE_OK);
             if (has_rest)
                 require_command(&rest, &out);

@@ -256,7 +256,7 @@ static void pages(const char *folder)
     lib_store_apply(&store, base_buf_view(&buf));
     for (unsigned i = 0; i < BASE_COUNT(names); i++) {
         struct base_read cmd = BASE_READ_INIT;
-        struct repl_page_limits limits = REPL_PAGE_LIMITS_NONE;
+        struct base_page_limits limits = BASE_PAGE_LIMITS_NONE;
         uint8_t head[1] = {i % 2};
         cmd.table_id = lib_table_id;
         cmd.slices = base_slices_all;
@@ -264,13 +264,13 @@ static void pages(const char *folder)
         limits.rows_max = i < 2 ? UINT64_MAX : 3;
         struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
         base_buf_reset(&buf);
-        ck_assert_int_eq(repl_page_write(source, cmd.reversed, 25, INT64_MIN, &limits, &buf, NULL),
+        ck_assert_int_eq(base_page_write(source, cmd.reversed, 25, INT64_MIN, &limits, &buf, NULL),
                          BASE_OK);
         source->ops->close(source);
         save(folder, names[i], base_slice(head, 1), base_buf_view(&buf));
     }
     for (unsigned i = 0; i < BASE_COUNT(commands); i++) {
-        struct repl_command request = {.cmd = BASE_READ_INIT,
+        struct base_command request = {.cmd = BASE_READ_INIT,
                                        .limits = {100, UINT64_MAX, 1 << 20, false}};
         request.cmd.table_id = lib_table_id;
         request.cmd.slices = (struct base_slices){ranges, 2};
@@ -291,7 +291,7 @@ static void pages(const char *folder)
         request.index = &filter;
         request.index_count = 1;
         base_buf_reset(&buf);
-        ck_assert_int_eq(repl_command_encode(&request, &buf), BASE_OK);
+        ck_assert_int_eq(base_command_encode(&request, &buf), BASE_OK);
         save(folder, commands[i], BASE_SLICE_LIT("\2"), base_buf_view(&buf));
     }
     lib_store_fini(&store);

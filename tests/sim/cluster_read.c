@@ -410,10 +410,10 @@ static bool see_page(struct cl_client *c)
 {
     struct base_err err = {0};
     struct base_source *page;
-    struct repl_page_end end;
-    if (!repl_page_check(c->read.page, c->cmd.reversed, &end))
+    struct base_page_end end;
+    if (!base_page_check(c->read.page, c->cmd.reversed, &end))
         cluster_fail(c->load->w, "a damaged page");
-    CL_OK(repl_page_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
+    CL_OK(base_page_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
     c->pages++;
     if (!see_stream(c, page))
         return false;

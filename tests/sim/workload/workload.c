@@ -273,7 +273,7 @@ static void deliver_row(struct wl_client *client, struct base_slice page)
     struct base_rows rows = {0};
     struct base_live_row row;
     struct base_err err;
-    CL_OK(repl_page_source(page, false, NULL, &stored, &err));
+    CL_OK(base_page_source(page, false, NULL, &stored, &err));
     CL_OK(base_merge_open(&stored, 1, &live_only, &live, &err));
     base_rows_open(&rows, &base->cmd, base->table, live);
     CL_OK(base_rows_next(&rows, &row, &err));

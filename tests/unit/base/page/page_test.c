@@ -15,8 +15,8 @@
 #define MUTATIONS_MAX 14
 
 struct world {
-    struct lib_store whole, parts[STORES_MAX];
-    size_t part_count;
+    struct lib_store whole, replicas[STORES_MAX];
+    size_t replica_count;
     struct base_range ranges[2];
     struct base_read cmd;
     int64_t gc_before_s;
@@ -27,16 +27,17 @@ static void world_init(struct rng *rng, struct world *w)
     struct base_buf buf;
     base_buf_init(&buf, 1 << 20);
     lib_store_init(&w->whole);
-    w->part_count = 1 + below(rng, STORES_MAX);
-    for (size_t i = 0; i < w->part_count; i++)
-        lib_store_init(&w->parts[i]);
+    w->replica_count = 1 + below(rng, STORES_MAX);
+    for (size_t i = 0; i < w->replica_count; i++)
+        lib_store_init(&w->replicas[i]);
     for (size_t n = below(rng, MUTATIONS_MAX + 1); n > 0; n--) {
         base_buf_reset(&buf);
         lib_mutation_random(rng, &buf);
         lib_store_apply(&w->whole, base_buf_view(&buf));
-        lib_store_apply(&w->parts[below(rng, (uint32_t)w->part_count)], base_buf_view(&buf));
+        lib_store_apply(&w->replicas[below(rng, (uint32_t)w->replica_count)], base_buf_view(&buf));
         if (below(rng, 3) == 0) /* duplicates must not matter */
-            lib_store_apply(&w->parts[below(rng, (uint32_t)w->part_count)], base_buf_view(&buf));
+            lib_store_apply(&w->replicas[below(rng, (uint32_t)w->replica_count)],
+                            base_buf_view(&buf));
     }
     base_buf_fini(&buf);
     w->cmd = BASE_READ_INIT;
@@ -52,37 +53,37 @@ static void world_init(struct rng *rng, struct world *w)
 static void world_fini(struct world *w)
 {
     lib_store_fini(&w->whole);
-    for (size_t i = 0; i < w->part_count; i++)
-        lib_store_fini(&w->parts[i]);
+    for (size_t i = 0; i < w->replica_count; i++)
+        lib_store_fini(&w->replicas[i]);
 }
 
-static void write_parts(struct world *w, const struct repl_page_limits *limits,
+static void write_parts(struct world *w, const struct base_page_limits *limits,
                         struct base_buf *out)
 {
     const struct lib_store *stores[STORES_MAX];
-    for (size_t i = 0; i < w->part_count; i++)
-        stores[i] = &w->parts[i];
-    struct base_source *source = lib_store_read(stores, w->part_count, &w->cmd, INT64_MIN);
+    for (size_t i = 0; i < w->replica_count; i++)
+        stores[i] = &w->replicas[i];
+    struct base_source *source = lib_store_read(stores, w->replica_count, &w->cmd, INT64_MIN);
     ck_assert_int_eq(
-        repl_page_write(source, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, out, NULL),
+        base_page_write(source, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, out, NULL),
         BASE_OK);
     source->ops->close(source);
 }
 
 static void write_whole(struct world *w, const struct base_read *cmd,
-                        const struct repl_page_limits *limits, struct base_buf *out)
+                        const struct base_page_limits *limits, struct base_buf *out)
 {
     const struct lib_store *store = &w->whole;
     struct base_source *source = lib_store_read(&store, 1, cmd, w->gc_before_s);
     ck_assert_int_eq(
-        repl_page_write(source, cmd->reversed, cmd->now_s, w->gc_before_s, limits, out, NULL),
+        base_page_write(source, cmd->reversed, cmd->now_s, w->gc_before_s, limits, out, NULL),
         BASE_OK);
     source->ops->close(source);
 }
 
-static struct repl_page_limits limits_random(struct rng *rng)
+static struct base_page_limits limits_random(struct rng *rng)
 {
-    struct repl_page_limits limits = REPL_PAGE_LIMITS_NONE;
+    struct base_page_limits limits = BASE_PAGE_LIMITS_NONE;
     if (below(rng, 2))
         limits.rows_max = 1 + below(rng, 8);
     if (below(rng, 3) == 0)
@@ -102,19 +103,19 @@ START_TEST(equal_content_is_equal_bytes)
     for (unsigned round = 0; round < test_rounds(3000); round++) {
         struct world w;
         world_init(&rng, &w);
-        struct repl_page_limits limits = limits_random(&rng);
+        struct base_page_limits limits = limits_random(&rng);
         base_buf_reset(&a);
         base_buf_reset(&b);
         write_whole(&w, &w.cmd, &limits, &a);
         write_parts(&w, &limits, &b);
         ck_assert_msg(base_slice_equal(base_buf_view(&a), base_buf_view(&b)), "round %u", round);
-        struct repl_page_end end;
-        ck_assert_msg(repl_page_check(base_buf_view(&a), w.cmd.reversed, &end), "round %u", round);
+        struct base_page_end end;
+        ck_assert_msg(base_page_check(base_buf_view(&a), w.cmd.reversed, &end), "round %u", round);
         ck_assert(end.rows <= limits.rows_max);
         more += end.more;
-        uint8_t digest[2][REPL_PAGE_DIGEST_LEN];
-        repl_page_digest(base_buf_view(&a), digest[0]);
-        repl_page_digest(base_buf_view(&b), digest[1]);
+        uint8_t digest[2][BASE_PAGE_DIGEST_LEN];
+        base_page_digest(base_buf_view(&a), digest[0]);
+        base_page_digest(base_buf_view(&b), digest[1]);
         ck_assert_mem_eq(digest[0], digest[1], sizeof digest[0]);
         world_fini(&w);
     }
@@ -135,16 +136,16 @@ static void rewrite(struct base_source **sources, size_t n, const struct base_re
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MAX},
     };
     ck_assert_int_eq(base_merge_open(sources, n, &options, &merge, NULL), BASE_OK);
-    ck_assert_int_eq(repl_page_write(merge, cmd->reversed, cmd->now_s, INT64_MIN,
-                                     &REPL_PAGE_LIMITS_NONE, out, NULL),
+    ck_assert_int_eq(base_page_write(merge, cmd->reversed, cmd->now_s, INT64_MIN,
+                                     &BASE_PAGE_LIMITS_NONE, out, NULL),
                      BASE_OK);
     merge->ops->close(merge);
 }
 
 static struct base_slice body(struct base_slice page, bool reversed)
 {
-    struct repl_page_end end;
-    ck_assert(repl_page_check(page, reversed, &end));
+    struct base_page_end end;
+    ck_assert(base_page_check(page, reversed, &end));
     return base_slice(page.data, end.body_len);
 }
 
@@ -152,18 +153,18 @@ static struct base_slice body(struct base_slice page, bool reversed)
 
 /* Reads to the end in pages with `limits`, and checks that together they equal one unlimited
  * page. */
-static void check_paging(struct world *w, const struct repl_page_limits *limits, unsigned round)
+static void check_paging(struct world *w, const struct base_page_limits *limits, unsigned round)
 {
     struct base_buf whole, glued, pages[PAGES_MAX];
     struct base_source *sources[PAGES_MAX];
-    struct repl_page_end end = {0};
+    struct base_page_end end = {0};
     struct base_arena arena;
     size_t n = 0;
     uint64_t rows = 0;
     base_arena_init(&arena);
     base_buf_init(&whole, 1 << 20);
     base_buf_init(&glued, 1 << 20);
-    write_whole(w, &w->cmd, &REPL_PAGE_LIMITS_NONE, &whole);
+    write_whole(w, &w->cmd, &BASE_PAGE_LIMITS_NONE, &whole);
     do {
         ck_assert_uint_lt(n, PAGES_MAX);
         base_buf_init(&pages[n], 1 << 20);
@@ -172,7 +173,7 @@ static void check_paging(struct world *w, const struct repl_page_limits *limits,
         if (n == 0)
             range = w->cmd;
         else
-            ck_assert_int_eq(repl_page_continue(&w->cmd, end.pkey, end.ckey, &arena, &partition,
+            ck_assert_int_eq(base_page_continue(&w->cmd, end.pkey, end.ckey, &arena, &partition,
                                                 &has_partition, &range, &has_range),
                              BASE_OK);
         ck_assert(!w->cmd.pkey.len || n == 0 || !has_range);
@@ -181,26 +182,26 @@ static void check_paging(struct world *w, const struct repl_page_limits *limits,
         if (n && has_range)
             ck_assert_int_gt(range.start_pkey.data[end.pkey.len - 1],
                              end.pkey.data[end.pkey.len - 1]);
-        struct repl_page_end last = end;
-        struct repl_page_writer writer;
-        repl_page_begin(&writer, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, &pages[n]);
+        struct base_page_end last = end;
+        struct base_page_writer writer;
+        base_page_begin(&writer, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, &pages[n]);
         const struct lib_store *store = &w->whole;
         for (int i = 0; i < 2; i++) {
             if (i ? !has_range : !has_partition)
                 continue;
             struct base_source *source =
                 lib_store_read(&store, 1, i ? &range : &partition, w->gc_before_s);
-            ck_assert_int_eq(repl_page_add(&writer, source, last.pkey, last.partition_rows, NULL),
+            ck_assert_int_eq(base_page_add(&writer, source, last.pkey, last.partition_rows, NULL),
                              BASE_OK);
             source->ops->close(source);
         }
-        ck_assert_int_eq(repl_page_finish(&writer, NULL, NULL), BASE_OK);
-        ck_assert(repl_page_check(base_buf_view(&pages[n]), w->cmd.reversed, &end));
-        ck_assert_msg(n == 0 || repl_page_end_compare(&last, &end, w->cmd.reversed) < 0,
+        ck_assert_int_eq(base_page_finish(&writer, NULL, NULL), BASE_OK);
+        ck_assert(base_page_check(base_buf_view(&pages[n]), w->cmd.reversed, &end));
+        ck_assert_msg(n == 0 || base_page_end_compare(&last, &end, w->cmd.reversed) < 0,
                       "round %u: no progress", round);
         rows += end.rows;
         ck_assert_int_eq(
-            repl_page_source(base_buf_view(&pages[n]), w->cmd.reversed, NULL, &sources[n], NULL),
+            base_page_source(base_buf_view(&pages[n]), w->cmd.reversed, NULL, &sources[n], NULL),
             BASE_OK);
         n++;
     } while (end.more);
@@ -208,9 +209,9 @@ static void check_paging(struct world *w, const struct repl_page_limits *limits,
     struct base_slice a = body(base_buf_view(&whole), w->cmd.reversed),
                       b = body(base_buf_view(&glued), w->cmd.reversed);
     ck_assert_msg(base_slice_equal(a, b), "round %u: %zu pages are not the whole", round, n);
-    struct repl_page_end all;
-    ck_assert(repl_page_check(base_buf_view(&whole), w->cmd.reversed, &all));
-    if (repl_page_counts_static_only(&w->cmd))
+    struct base_page_end all;
+    ck_assert(base_page_check(base_buf_view(&whole), w->cmd.reversed, &all));
+    if (base_page_counts_static_only(&w->cmd))
         ck_assert_uint_eq(rows, all.rows);
     for (size_t i = 0; i < n; i++)
         base_buf_fini(&pages[i]);
@@ -225,13 +226,13 @@ START_TEST(pages_together_are_the_whole)
     for (unsigned round = 0; round < test_rounds(1500); round++) {
         struct world w;
         world_init(&rng, &w);
-        struct repl_page_limits limits = limits_random(&rng);
+        struct base_page_limits limits = limits_random(&rng);
         limits.partition_rows_max = UINT64_MAX;
         check_paging(&w, &limits, round);
-        limits = REPL_PAGE_LIMITS_NONE; /* break after every row, then every item */
+        limits = BASE_PAGE_LIMITS_NONE; /* break after every row, then every item */
         limits.rows_max = 1;
         check_paging(&w, &limits, round);
-        limits = REPL_PAGE_LIMITS_NONE;
+        limits = BASE_PAGE_LIMITS_NONE;
         limits.bytes_max = 1;
         check_paging(&w, &limits, round);
         world_fini(&w);
@@ -250,18 +251,18 @@ START_TEST(source_stops_at_given_end)
     for (unsigned round = 0; round < test_rounds(1500); round++) {
         struct world w;
         world_init(&rng, &w);
-        struct repl_page_limits limits = limits_random(&rng);
+        struct base_page_limits limits = limits_random(&rng);
         limits.partition_rows_max = UINT64_MAX;
         base_buf_reset(&whole);
         base_buf_reset(&piece);
         base_buf_reset(&again);
-        write_whole(&w, &w.cmd, &REPL_PAGE_LIMITS_NONE, &whole);
+        write_whole(&w, &w.cmd, &BASE_PAGE_LIMITS_NONE, &whole);
         write_whole(&w, &w.cmd, &limits, &piece);
-        struct repl_page_end end;
+        struct base_page_end end;
         struct base_source *source;
-        ck_assert(repl_page_check(base_buf_view(&piece), w.cmd.reversed, &end));
+        ck_assert(base_page_check(base_buf_view(&piece), w.cmd.reversed, &end));
         ck_assert_int_eq(
-            repl_page_source(base_buf_view(&whole), w.cmd.reversed, &end, &source, NULL), BASE_OK);
+            base_page_source(base_buf_view(&whole), w.cmd.reversed, &end, &source, NULL), BASE_OK);
         rewrite(&source, 1, &w.cmd, &again);
         ck_assert_msg(base_slice_equal(body(base_buf_view(&piece), w.cmd.reversed),
                                        body(base_buf_view(&again), w.cmd.reversed)),
@@ -281,16 +282,16 @@ START_TEST(every_truncation_is_refused)
     base_buf_init(&page, 1 << 20);
     for (unsigned round = 0; round < test_rounds(200); round++) {
         struct world w;
-        struct repl_page_end end;
+        struct base_page_end end;
         world_init(&rng, &w);
-        struct repl_page_limits limits = limits_random(&rng);
+        struct base_page_limits limits = limits_random(&rng);
         base_buf_reset(&page);
         write_whole(&w, &w.cmd, &limits, &page);
         for (size_t len = 0; len < page.len; len++)
-            ck_assert_msg(!repl_page_check(base_slice(page.data, len), w.cmd.reversed, &end),
+            ck_assert_msg(!base_page_check(base_slice(page.data, len), w.cmd.reversed, &end),
                           "round %u: %zu of %zu bytes", round, len, page.len);
         ck_assert_int_eq(base_buf_put_u8(&page, 0), BASE_OK);
-        ck_assert(!repl_page_check(base_buf_view(&page), w.cmd.reversed, &end));
+        ck_assert(!base_page_check(base_buf_view(&page), w.cmd.reversed, &end));
         world_fini(&w);
     }
     base_buf_fini(&page);
@@ -317,13 +318,13 @@ START_TEST(a_partition_limit_skips_the_rest)
     struct base_read cmd = BASE_READ_INIT;
     cmd.table_id = lib_table_id;
     cmd.slices = base_slices_all;
-    struct repl_page_limits limits = {
+    struct base_page_limits limits = {
         .rows_max = 4, .partition_rows_max = 2, .bytes_max = UINT64_MAX};
     struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
-    ck_assert_int_eq(repl_page_write(source, false, 0, INT64_MIN, &limits, &page, NULL), BASE_OK);
+    ck_assert_int_eq(base_page_write(source, false, 0, INT64_MIN, &limits, &page, NULL), BASE_OK);
     source->ops->close(source);
-    struct repl_page_end end;
-    ck_assert(repl_page_check(base_buf_view(&page), false, &end));
+    struct base_page_end end;
+    ck_assert(base_page_check(base_buf_view(&page), false, &end));
     ck_assert(end.more);
     ck_assert_uint_eq(end.rows, 4);
     ck_assert(base_slice_equal(end.pkey, lib_pkey(1)) && end.ckey.len == 0);
@@ -341,7 +342,7 @@ START_TEST(a_deletion_is_in_each_page)
     struct lib_store store;
     struct base_buf m, page;
     const struct lib_store *stores = &store;
-    struct repl_page_writer w;
+    struct base_page_writer w;
     struct base_partition part;
     struct base_read cmd = BASE_READ_INIT;
     base_buf_init(&m, 1 << 20);
@@ -355,11 +356,11 @@ START_TEST(a_deletion_is_in_each_page)
     cmd.pkey = lib_pkey(2);
     cmd.slices = base_slices_all;
     struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
-    repl_page_begin(&w, false, 25, INT64_MIN, &REPL_PAGE_LIMITS_NONE, &page);
-    ck_assert_int_eq(repl_page_add(&w, source, cmd.pkey, 3, NULL), BASE_OK);
-    ck_assert_int_eq(repl_page_finish(&w, NULL, NULL), BASE_OK);
+    base_page_begin(&w, false, 25, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page);
+    ck_assert_int_eq(base_page_add(&w, source, cmd.pkey, 3, NULL), BASE_OK);
+    ck_assert_int_eq(base_page_finish(&w, NULL, NULL), BASE_OK);
     source->ops->close(source);
-    ck_assert_int_eq(repl_page_source(base_buf_view(&page), false, NULL, &source, NULL), BASE_OK);
+    ck_assert_int_eq(base_page_source(base_buf_view(&page), false, NULL, &source, NULL), BASE_OK);
     ck_assert_int_eq(source->ops->partition(source, &part, NULL), BASE_OK);
     ck_assert(base_slice_equal(part.pkey, lib_pkey(2)) && part.deletion.ts == 7);
     source->ops->close(source);
@@ -400,16 +401,16 @@ START_TEST(a_row_may_be_too_large)
     cmd.slices = base_slices_all;
     struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
     ck_assert_int_eq(
-        repl_page_write(source, false, 0, INT64_MIN, &REPL_PAGE_LIMITS_NONE, &page, NULL), BASE_OK);
+        base_page_write(source, false, 0, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page, NULL), BASE_OK);
     source->ops->close(source);
-    struct repl_page_end end;
-    ck_assert(repl_page_check(base_buf_view(&page), false, &end));
+    struct base_page_end end;
+    ck_assert(base_page_check(base_buf_view(&page), false, &end));
     ck_assert(end.more && base_slice_equal(end.ckey, lib_ckey(0)));
     struct base_read partition, range;
     struct base_arena arena;
     bool has_partition, has_range;
     base_arena_init(&arena);
-    ck_assert_int_eq(repl_page_continue(&cmd, end.pkey, end.ckey, &arena, &partition,
+    ck_assert_int_eq(base_page_continue(&cmd, end.pkey, end.ckey, &arena, &partition,
                                         &has_partition, &range, &has_range),
                      BASE_OK);
     ck_assert(has_partition && !has_range);
@@ -417,7 +418,7 @@ START_TEST(a_row_may_be_too_large)
     struct base_err err = {0};
     size_t before = page.len;
     ck_assert_int_eq(
-        repl_page_write(source, false, 0, INT64_MIN, &REPL_PAGE_LIMITS_NONE, &page, &err),
+        base_page_write(source, false, 0, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page, &err),
         BASE_E_LIMIT);
     ck_assert_uint_eq(page.len, before);
     ck_assert_msg(strstr(err.text, "2000") && strstr(err.text, "does not fit"), "%s", err.text);
@@ -432,7 +433,7 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("replication/page");
+    Suite *suite = suite_create("base/page");
     TCase *tc = tcase_create("all");
     tcase_set_timeout(tc, 300);
     tcase_add_test(tc, equal_content_is_equal_bytes);

@@ -599,7 +599,7 @@ void rw_read(struct rw_world *w, size_t node, const struct base_read *cmd, int c
                                 .page_rows_max = page_rows_max,
                                 .done = read_done}};
     struct repl *repl = w->nodes[node].repl;
-    struct repl_page_end end;
+    struct base_page_end end;
     size_t n = 0;
     memset(out, 0, sizeof *out);
     base_buf_init(&out->text, 1 << 20);
@@ -613,12 +613,12 @@ void rw_read(struct rw_world *w, size_t node, const struct base_read *cmd, int c
         ck_assert_uint_lt(n, PAGES_MAX);
         base_buf_init(&pages[n], 16 << 20);
         ck_assert_int_eq(base_buf_put_slice(&pages[n], c.read.page), BASE_OK);
-        ck_assert_msg(repl_page_check(base_buf_view(&pages[n]), cmd->reversed, &end),
+        ck_assert_msg(base_page_check(base_buf_view(&pages[n]), cmd->reversed, &end),
                       "page %zu is damaged", n);
         ck_assert(end.more == c.read.more || !c.read.more);
         out->empty_pages += end.rows == 0 && c.read.more;
         ck_assert_int_eq(
-            repl_page_source(base_buf_view(&pages[n]), cmd->reversed, NULL, &sources[n], NULL),
+            base_page_source(base_buf_view(&pages[n]), cmd->reversed, NULL, &sources[n], NULL),
             BASE_OK);
         n++;
         if (!c.read.more)

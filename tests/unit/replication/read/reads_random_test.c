@@ -231,7 +231,7 @@ static void print_page(const struct base_buf *page, bool reversed)
     struct base_item item;
     struct base_buf text;
     base_buf_init(&text, 1 << 16);
-    ck_assert_int_eq(repl_page_source(base_buf_view(page), reversed, NULL, &source, NULL), BASE_OK);
+    ck_assert_int_eq(base_page_source(base_buf_view(page), reversed, NULL, &source, NULL), BASE_OK);
     while (source->ops->partition(source, &part, NULL) == BASE_OK && part.pkey.len) {
         base_buf_reset(&text);
         row_print(part.static_row, &text);
@@ -277,8 +277,8 @@ START_TEST(a_repair_makes_replicas_equal)
             const struct lib_store *store = &world.nodes[i].store;
             struct base_source *source = lib_store_read(&store, 1, &cmd, INT64_MIN);
             base_buf_init(&pages[i], 1 << 20);
-            ck_assert_int_eq(repl_page_write(source, cmd.reversed, cmd.now_s, INT64_MIN,
-                                             &REPL_PAGE_LIMITS_NONE, &pages[i], NULL),
+            ck_assert_int_eq(base_page_write(source, cmd.reversed, cmd.now_s, INT64_MIN,
+                                             &BASE_PAGE_LIMITS_NONE, &pages[i], NULL),
                              BASE_OK);
             source->ops->close(source);
             if (!base_slice_equal(base_buf_view(&pages[i]), base_buf_view(&pages[0]))) {

@@ -378,9 +378,9 @@ START_TEST(a_replica_checks_what_it_is_asked)
     while (rw_is_replica(&world, node_index, lib_pkey(1)))
         node_index++;
     for (unsigned i = 0; i < 4; i++) {
-        struct repl_command request = {
+        struct base_command request = {
             .cmd = rw_command(&world, i == 0 || i == 3 ? 1 : ALL_PARTITIONS),
-            .limits = REPL_PAGE_LIMITS_NONE,
+            .limits = BASE_PAGE_LIMITS_NONE,
             .truncated_us = INT64_MIN};
         struct repli_replica_read *r;
         struct base_arena arena;
@@ -393,7 +393,7 @@ START_TEST(a_replica_checks_what_it_is_asked)
                 node_index = (node_index + 1) % 5;
         }
         base_buf_reset(&body);
-        ck_assert_int_eq(repl_command_encode(&request, &body), BASE_OK);
+        ck_assert_int_eq(base_command_encode(&request, &body), BASE_OK);
         repli_event_begin(world.nodes[node_index].repl);
         enum repl_answer answer = repli_replica_read_start(
             world.nodes[node_index].repl, base_buf_view(&body), false, NULL, NULL, &r);
@@ -401,9 +401,9 @@ START_TEST(a_replica_checks_what_it_is_asked)
         ck_assert_int_eq(r->rc, BASE_E_STALE);
         repli_replica_read_put(world.nodes[node_index].repl, r);
         for (size_t len = 0; len < body.len; len++) { /* every truncation */
-            struct repl_command decoded;
+            struct base_command decoded;
             ck_assert_int_eq(
-                repl_command_decode(base_slice(body.data, len), &arena, &decoded, NULL),
+                base_command_decode(base_slice(body.data, len), &arena, &decoded, NULL),
                 BASE_E_CORRUPT);
         }
         repli_event_end(world.nodes[node_index].repl);

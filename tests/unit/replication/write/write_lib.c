@@ -338,7 +338,7 @@ static void look_done(struct repl_read *read)
     struct base_err err;
     if (l->rc != BASE_OK)
         return;
-    ck_ok(repl_page_source(read->page, false, NULL, &page, &err), err);
+    ck_ok(base_page_source(read->page, false, NULL, &page, &err), err);
     struct base_partition partition;
     struct base_item item = {0};
     ck_ok(page->ops->partition(page, &partition, &err), err);
