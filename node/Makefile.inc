@@ -56,6 +56,7 @@ libnode_la_SOURCES = \
 	node/cluster/secrets.c \
 	node/cluster/seeds.c \
 	node/cluster/seeds.h \
+	node/cluster/service.c \
 	node/cluster/service.h \
 	node/cluster/state.c \
 	node/allow_list.c \

@@ -8,11 +8,8 @@
 #include "node/query/query.h"
 
 const struct nodei_service *const nodei_services[] = {
-    &nodei_query_service,
-    &nodei_spans_service,
-    &nodei_auth_service,
-    &nodei_native_service,
-    &nodei_dashboard_service,
-    &nodei_api_service,
-    NULL,
+    &nodei_reads_service,  &nodei_system_keyspaces_service,
+    &nodei_spans_service,  &nodei_auth_service,
+    &nodei_native_service, &nodei_dashboard_service,
+    &nodei_api_service,    NULL,
 };

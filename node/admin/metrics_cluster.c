@@ -12,7 +12,6 @@
 #include "node/cluster/certificates.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
-#include "node/native/native.h"
 #include "node/query/query.h"
 #include "replication/replication.h"
 
@@ -330,7 +329,8 @@ static void visit_net(void *ctx, struct repl *repl)
     struct visit *visit = ctx;
     (void)repl;
     net_internode_get_stats(nodei_internode(visit->node), &visit->net);
-    nodei_native_get_stats(visit->node->cluster->native, &visit->native);
+    if (visit->node->cluster->view)
+        visit->node->cluster->view->get_stats(visit->node->cluster, &visit->native);
     for (enum nodei_login_method i = 0; i < NODEI_LOGIN_METHODS; i++)
         visit->failed_logins[i] = nodei_login_count_failures(visit->node, i);
     for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++)

@@ -142,5 +142,8 @@ struct nodei_auth {
 };
 /* Returns the node's authentication state, creating it on first use, or NULL if out of memory. */
 struct nodei_auth *nodei_auth(struct node *node);
+/* Returns that state, or NULL if it has not been created. */
+struct nodei_cluster;
+struct nodei_auth *nodei_auth_get_state(const struct nodei_cluster *cluster);
 
 #endif

@@ -76,6 +76,6 @@ void nodei_login_report_failure(struct node *node, enum nodei_login_method metho
 
 uint64_t nodei_login_count_failures(const struct node *node, enum nodei_login_method method)
 {
-    const struct nodei_auth *auth = node->cluster->auth;
+    const struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
     return auth ? auth->failures.totals[method] : 0;
 }

@@ -172,7 +172,7 @@ static enum cql_answer list_end(struct list *list)
     if (admin->rc == BASE_OK)
         admin->rc = put_lines(list);
     nodei_query_end(&list->query);
-    list->node->cluster->auth->users--;
+    nodei_auth_get_state(list->node->cluster)->users--;
     free(list);
     if (pending)
         admin->ready(admin);

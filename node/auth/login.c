@@ -16,12 +16,19 @@
 
 /* Node state. */
 
+struct nodei_auth *nodei_auth_get_state(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_auth_service);
+}
+
 struct nodei_auth *nodei_auth(struct node *node)
 {
-    struct nodei_cluster *cluster = node->cluster;
-    if (!cluster->auth && (cluster->auth = calloc(1, sizeof *cluster->auth)))
-        cluster->auth->node = node;
-    return cluster->auth;
+    struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
+    if (!auth && (auth = calloc(1, sizeof *auth))) {
+        auth->node = node;
+        nodei_service_set_state(node->cluster, &nodei_auth_service, auth);
+    }
+    return auth;
 }
 
 bool nodei_auth_is_required(const struct node *node)
@@ -56,7 +63,7 @@ static void finish_login(struct login *l, int rc, const char *cause)
 {
     struct nodei_login *login = l->login;
     struct node *node = l->node;
-    node->cluster->auth->users--;
+    nodei_auth_get_state(node->cluster)->users--;
     explicit_bzero(l, sizeof *l);
     free(l);
     login->rc = rc;
@@ -158,7 +165,7 @@ void nodei_login_start(struct node *node, struct nodei_login *login)
  * are left to end with repl_close(). */
 static bool stop_auth(struct nodei_cluster *cluster, bool late)
 {
-    struct nodei_auth *auth = cluster->auth;
+    struct nodei_auth *auth = nodei_auth_get_state(cluster);
     if (!auth)
         return true;
     auth->closing = true;
@@ -170,8 +177,8 @@ static bool stop_auth(struct nodei_cluster *cluster, bool late)
 
 static void free_auth(struct nodei_cluster *cluster)
 {
-    free(cluster->auth);
-    cluster->auth = NULL;
+    free(nodei_auth_get_state(cluster));
+    nodei_service_set_state(cluster, &nodei_auth_service, NULL);
 }
 
 const struct nodei_service nodei_auth_service = {

@@ -93,7 +93,7 @@ static void post_next(struct nodei_auth *auth);
 static void hash_ended(struct net_task *task)
 {
     struct nodei_hash *hash = BASE_CONTAINER(task, struct nodei_hash, task);
-    struct nodei_auth *auth = hash->cluster->auth;
+    struct nodei_auth *auth = nodei_auth_get_state(hash->cluster);
     BASE_ASSERT(auth->hashing == hash);
     auth->hashing = NULL;
     post_next(auth);

@@ -187,7 +187,7 @@ static void finish_read(struct nodei_lookup *lookup)
     update_principals(state);
     wake_waiters(state);
     state->is_reading = false;
-    state->node->cluster->auth->users--;
+    nodei_auth_get_state(state->node->cluster)->users--;
     schedule_or_free(state);
 }
 
@@ -198,7 +198,7 @@ static void start_read(struct net_timer *timer)
     state->is_reading = true;
     state->is_outdated = false;
     state->started_ns = get_now_ns(state->node);
-    state->node->cluster->auth->users++;
+    nodei_auth_get_state(state->node->cluster)->users++;
     state->lookup.done = finish_read;
     if (nodei_lookup_start(&state->lookup, state->node, state->name) == CQL_DONE)
         finish_read(&state->lookup);
@@ -250,7 +250,7 @@ static struct nodei_role_state *find_state(struct nodei_auth *auth, const char *
 int nodei_role_state_open(struct node *node, const char *name, struct nodei_role_wait *wait,
                           struct nodei_role_state **out)
 {
-    struct nodei_auth *auth = node->cluster->auth;
+    struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
     struct nodei_role_state *state = find_state(auth, name);
     const uint64_t now_ns = get_now_ns(node);
     *out = NULL;
@@ -277,7 +277,7 @@ int nodei_role_state_open(struct node *node, const char *name, struct nodei_role
 
 void nodei_role_invalidate(struct node *node, const char *name)
 {
-    struct nodei_role_state *state = find_state(node->cluster->auth, name);
+    struct nodei_role_state *state = find_state(nodei_auth_get_state(node->cluster), name);
     if (!state)
         return;
     state->is_outdated = true;

@@ -141,7 +141,7 @@ static enum cql_answer finish_op(struct role_op *op, int rc)
     admin->rc = rc;
     if (rc == BASE_OK && kind_of(op) != CQL_LIST_ROLES)
         admin->result->kind = CQL_RESULT_VOID;
-    op->node->cluster->auth->users--;
+    nodei_auth_get_state(op->node->cluster)->users--;
     explicit_bzero(op, sizeof *op);
     free(op);
     if (pending)
@@ -316,7 +316,7 @@ static int authorize_statement(struct role_op *op)
 
 static int check_open(struct role_op *op)
 {
-    return op->node->cluster->auth->closing
+    return nodei_auth_get_state(op->node->cluster)->closing
                ? base_err_set(&op->admin->err, BASE_E_CLOSED, "%s", base_err_words(BASE_E_CLOSED))
                : BASE_OK;
 }

@@ -469,6 +469,7 @@ static void handle_http(void *ctx, struct net_http_request *request)
     NODEI_EACH_SERVICE(cluster, service, handle)
     if (service->handle(cluster, request))
         return;
+    net_http_respond(request, 404, "text/plain", BASE_SLICE_LIT("this node has no HTTP API\n"));
 }
 
 static size_t body_limit(void *ctx, const struct net_http_request *request,
@@ -757,11 +758,6 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
     cluster->on_stage = daemon ? daemon->on_stage : NULL;
     cluster->on_stage_ctx = daemon ? daemon->ctx : NULL;
     cluster->program = daemon ? daemon->program : NULL;
-    cluster->services = services;
-    NODEI_EACH_SERVICE(cluster, service, guard)
-    cluster->guard = service->guard;
-    NODEI_EACH_SERVICE(cluster, service, view)
-    cluster->view = service->view;
     cluster->is_daemon = daemon != NULL;
     cluster->alarm.ops = &alarm_ops;
     cluster->alarm_due_ns = UINT64_MAX;
@@ -774,7 +770,11 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
     pthread_mutex_init(&cluster->mutex, NULL);
     pthread_cond_init(&cluster->changed, NULL);
     node->cluster = cluster;
-    int rc = net_loop_new(&cluster->loop, err);
+    nodei_services_add(cluster, services);
+    nodei_services_add(cluster, node->services);
+    int rc = nodei_services_init(cluster, err);
+    if (rc == BASE_OK)
+        rc = net_loop_new(&cluster->loop, err);
     if (rc == BASE_OK)
         rc = nodei_secrets_open(cluster, err);
     if (rc == BASE_OK && !node->coordinator_only)
@@ -850,6 +850,7 @@ void nodei_cluster_close(struct node *node)
     nodei_client_addresses_close(cluster);
     NODEI_EACH_SERVICE(cluster, service, free)
     service->free(cluster);
+    nodei_read_admission_fini(&cluster->read_admission);
     nodei_long_work_fini(&cluster->long_work);
     while (cluster->spare_inbound) {
         struct inbound *in = cluster->spare_inbound;

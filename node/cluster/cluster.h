@@ -9,6 +9,7 @@
 #include "net/internode/internode.h"
 #include "node/cluster/offload.h"
 #include "node/cluster/read_admission.h"
+#include "node/cluster/service.h"
 #include "replication/core/ports.h"
 #include "ring/members.h"
 
@@ -20,15 +21,11 @@ struct net_internode;
 struct net_loop;
 struct node;
 struct node_session;
-struct nodei_auth;
 struct nodei_certificates;
 struct nodei_daemon;
-struct nodei_loop_read;
-struct nodei_native;
 struct nodei_seeds;
 struct nodei_settings;
 struct nodei_stage_stats;
-struct nodei_system_keyspaces;
 struct nodei_work;
 struct repl;
 
@@ -104,10 +101,6 @@ void nodei_work_report_degraded(struct nodei_work *work, struct base_degraded *r
 /* Joins the stage threads and frees their resources. No operation may be pending. */
 void nodei_work_close(struct nodei_work *work);
 
-/* The routes of the HTTP listener (node/http/api.c). */
-
-struct nodei_api;
-
 /* The persistent cache of the members' CQL addresses (client_addresses.c). */
 
 struct nodei_cluster;
@@ -142,7 +135,6 @@ struct nodei_cluster {
     bool thread_started;
     struct net_http_server *server;
     struct net_internode *internode;
-    struct nodei_api *api;
     struct repl *repl;
     struct nodei_work work;
     struct base_clock turn_clock;
@@ -153,23 +145,15 @@ struct nodei_cluster {
     atomic_bool fences_posted;
     struct repl_transport transport;
     struct inbound *spare_inbound;
-    bool is_daemon, serves_clients;              /* serves_clients: over the native protocol */
-    const struct nodei_service *const *services; /* NULL-terminated */
-    const struct nodei_authorizer *guard;        /* provided by a service */
-    const struct nodei_client_view *view;
-    struct nodei_auth *auth;   /* owned by node/auth/login.c; NULL before the first login */
-    size_t traces_writing;     /* traces being written (node/query/tracing.c) */
-    struct nodei_spans *spans; /* owned by node/query/otlp.c; NULL if spans are not exported */
-    size_t histories_writing;  /* writes in flight (node/query/repair_history.c and others) */
+    bool is_daemon, serves_clients; /* serves_clients: over the native protocol */
+    const struct nodei_service *services[NODEI_SERVICES_MAX + 1]; /* NULL-terminated */
+    void *service_states[NODEI_SERVICES_MAX];                     /* indexed like `services` */
+    const struct nodei_authorizer *guard;                         /* provided by a service */
+    const struct nodei_client_view *view; /* NULL unless CQL clients are served */
     size_t changes_waiting; /* schema changes on a retry timer (node/session/backend_cluster.c) */
-    /* Owned by node/query/system_keyspaces.c while it has work to do. */
-    struct nodei_system_keyspaces *system_keyspaces;
-    struct nodei_loop_read *spare_reads; /* free list of node/query/async_read.c */
-    unsigned spare_read_count;
     struct nodei_read_admission read_admission;
     struct nodei_long_work long_work;
     struct nodei_row_sizes row_sizes[64];            /* cache indexed by table id */
-    struct nodei_native *native;                     /* NULL unless CQL clients are served */
     struct nodei_client_addresses *client_addresses; /* NULL on a coordinator-only node */
     char host[64], address[RING_ADDRESS_LEN_MAX + 1];
     uint16_t port;
@@ -220,7 +204,8 @@ struct nodei_transaction {
 void nodei_cluster_post(struct nodei_cluster *cluster, struct net_task *task);
 
 /* Starts the event loop and replication. A member finds its cluster through the `seeds` option, a
- * coordinator-only node through its location. */
+ * coordinator-only node through its location. The node runs `services`, which is NULL-terminated,
+ * and then node->services. */
 BASE_MUST int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
                                  const struct nodei_service *const *services, struct base_err *err);
 /* Records `text` as the reason why the node cannot serve and reports REPL_REFUSED to the daemon,

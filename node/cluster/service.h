@@ -1,8 +1,9 @@
-/* The interface of services, the features that a node runs beside replication. To add one (change
- * data capture, for example), add a directory and an entry to the table in node/services.c.
+/* The interface of services, the features that a cluster member or a coordinator-only node runs
+ * beside replication. A node runs its own services (node/services.c) and then those that its caller
+ * passes in node_config.services.
  *
- * Any callback may be NULL. `check` and `open` run before the loop thread starts, `free` runs after
- * it has ended, and all others run on it. */
+ * Any callback may be NULL. `init`, `check` and `open` run before the loop thread starts, `free`
+ * runs after it has ended, and all others run on it. */
 #ifndef NODE_CLUSTER_SERVICE_H
 #define NODE_CLUSTER_SERVICE_H
 
@@ -13,12 +14,16 @@
 struct base_err;
 struct net_http_request;
 struct nodei_cluster;
-struct nodei_client_view;
 struct nodei_authorizer;
 struct nodei_native_client;
+struct nodei_native_stats;
 struct repl_repair_report;
 
+enum { NODEI_SERVICES_MAX = 16 };
+
 struct nodei_service {
+    /* Called first, on every node. If it fails for any service, only `free` is called, for all. */
+    int (*init)(struct nodei_cluster *cluster, struct base_err *err);
     /* Called on members only. `check` validates the options before any listener opens; `open` then
      * acquires the service's resources. */
     int (*check)(struct nodei_cluster *cluster, struct base_err *err);
@@ -43,13 +48,25 @@ struct nodei_service {
     void (*free)(struct nodei_cluster *cluster);
     /* Set by the service that authorizes requests (node/query/authorizer.h). */
     const struct nodei_authorizer *guard;
-    const struct nodei_client_view *view;
 };
 
-/* Provided for system_views by the service that serves clients. `clients` enumerates the clients.
- * `prepared` enumerates the prepared statements and reports how many are cached and how many were
- * evicted. */
+/* Appends a NULL-terminated list, which may itself be NULL, to the cluster's services. */
+void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_service *const *services);
+/* Calls `init` for each service, and stops at the first error. */
+BASE_MUST int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err);
+
+/* The cluster keeps one pointer for each service, which is NULL at first. The service owns what it
+ * points to. nodei_service_get_state() returns NULL if the node does not run the service. */
+void *nodei_service_get_state(const struct nodei_cluster *cluster,
+                              const struct nodei_service *service);
+void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_service *service,
+                             void *state);
+
+/* Reports on CQL clients for system_views and the metrics. The service that serves them stores this
+ * in nodei_cluster.view while its listener exists. `clients` enumerates the clients. `prepared`
+ * enumerates the prepared statements and reports how many are cached and how many were evicted. */
 struct nodei_client_view {
+    void (*get_stats)(struct nodei_cluster *cluster, struct nodei_native_stats *out);
     void (*clients)(struct nodei_cluster *cluster,
                     void (*each)(void *ctx, const struct nodei_native_client *client), void *ctx);
     void (*prepared)(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,

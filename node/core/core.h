@@ -249,7 +249,8 @@ struct node {
     struct nodei_settings settings;
     struct cql_limits cql_limits; /* derived from `settings` */
     struct base_log *log;
-    void (*report_wait)(const char *reason); /* see struct node_config */
+    void (*report_wait)(const char *reason);     /* see struct node_config */
+    const struct nodei_service *const *services; /* likewise; NULL if coordinator_only */
     struct base_fs *fs;
     struct base_clock *clock; /* returns trusted time (clock.c) */
     struct base_clock trusted_clock, store_clock;

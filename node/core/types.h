@@ -8,6 +8,7 @@
 #include "node/core/location.h"
 
 struct base_log;
+struct nodei_service;
 
 struct node_option {
     const char *name;  /* as spelled in cassandra.yaml */
@@ -51,6 +52,10 @@ struct node_config {
      * Callers share a client only if both the location and the credentials are equal. */
     const struct node_location *location;
     struct node_credentials credentials;
+    /* The services that the node runs besides its own if it is a cluster member, as a static,
+     * NULL-terminated list. With NULL a member serves only its peers. A node that is already open
+     * in this process keeps the services that it was opened with. */
+    const struct nodei_service *const *services;
 };
 
 /* Options of node_query_run(). `page_size` is in rows; CQL_PAGE_SIZE_NONE disables paging.

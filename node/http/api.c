@@ -364,6 +364,11 @@ static void handle(struct nodei_api *api, struct net_http_request *request)
 
 /* Startup and shutdown. */
 
+static struct nodei_api *get_api(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_api_service);
+}
+
 static int open_api(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct nodei_api *api = calloc(1, sizeof *api);
@@ -379,7 +384,7 @@ static int open_api(struct nodei_cluster *cluster, struct base_err *err)
         free(api);
         return base_err_no_memory(err, "HTTP routes");
     }
-    cluster->api = api;
+    nodei_service_set_state(cluster, &nodei_api_service, api);
     api->node = cluster->node;
     api->loop = cluster->loop;
     api->queue_end = &api->queue;
@@ -417,7 +422,7 @@ static bool stop_api(struct nodei_api *api)
 
 static void close_api(struct nodei_cluster *cluster)
 {
-    struct nodei_api *api = cluster->api;
+    struct nodei_api *api = get_api(cluster);
     if (!api)
         return;
     bool idle = stop_api(api);
@@ -429,21 +434,22 @@ static void close_api(struct nodei_cluster *cluster)
     nodei_logins_free(api->logins);
     nodei_forwards_free(api->forwards);
     free(api);
-    cluster->api = NULL;
+    nodei_service_set_state(cluster, &nodei_api_service, NULL);
 }
 
 /* Service callbacks. */
 
 static bool handle_api(struct nodei_cluster *cluster, struct net_http_request *request)
 {
-    handle(cluster->api, request);
+    handle(get_api(cluster), request);
     return true;
 }
 
 static bool api_is_done(struct nodei_cluster *cluster, bool late)
 {
     (void)late;
-    return !cluster->api || stop_api(cluster->api);
+    struct nodei_api *api = get_api(cluster);
+    return !api || stop_api(api);
 }
 
 const struct nodei_service nodei_api_service = {

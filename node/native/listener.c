@@ -323,40 +323,21 @@ static int check(struct nodei_cluster *cluster, struct base_err *err)
     return cluster->serves_clients ? nodei_native_check(cluster->node, err) : BASE_OK;
 }
 
-/* Opens the listener when the node becomes a member and stops it when the node has drained. A
- * daemon exits if it cannot open the listener. */
-static void look(struct nodei_cluster *cluster)
+struct nodei_native *nodei_native_get_state(const struct nodei_cluster *cluster)
 {
-    struct base_err err = {0};
-    enum repl_stage stage = repl_stage(cluster->repl);
-    if (stage == REPL_DRAINED)
-        nodei_native_stop(cluster->native);
-    if (stage == REPL_MEMBER && cluster->serves_clients && !cluster->native &&
-        !cluster->close_deadline_ns &&
-        nodei_native_open(cluster->node, &cluster->native, &err) != BASE_OK) {
-        cluster->serves_clients = false;
-        nodei_cluster_refuse(cluster, err.text);
-    }
-    if (cluster->native)
-        nodei_native_changed(cluster->native);
+    return nodei_service_get_state(cluster, &nodei_native_service);
 }
 
-static void stop(struct nodei_cluster *cluster)
+static void view_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
 {
-    nodei_native_stop(cluster->native);
-}
-
-static void close_native(struct nodei_cluster *cluster)
-{
-    nodei_native_close(cluster->native);
-    cluster->native = NULL;
+    nodei_native_get_stats(nodei_native_get_state(cluster), out);
 }
 
 static void view_clients(struct nodei_cluster *cluster,
                          void (*each)(void *ctx, const struct nodei_native_client *client),
                          void *ctx)
 {
-    nodei_native_clients(cluster->native, each, ctx);
+    nodei_native_clients(nodei_native_get_state(cluster), each, ctx);
 }
 
 static void view_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
@@ -364,10 +345,44 @@ static void view_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64
                                        struct base_slice text),
                           void *ctx)
 {
-    nodei_native_prepared(cluster->native, count, evicted, each, ctx);
+    nodei_native_prepared(nodei_native_get_state(cluster), count, evicted, each, ctx);
 }
 
-static const struct nodei_client_view view = {view_clients, view_prepared};
+static const struct nodei_client_view view = {view_stats, view_clients, view_prepared};
+
+/* Opens the listener when the node becomes a member and stops it when the node has drained. A
+ * daemon exits if it cannot open the listener. */
+static void look(struct nodei_cluster *cluster)
+{
+    struct base_err err = {0};
+    struct nodei_native *native = nodei_native_get_state(cluster);
+    enum repl_stage stage = repl_stage(cluster->repl);
+    if (stage == REPL_DRAINED)
+        nodei_native_stop(native);
+    if (stage == REPL_MEMBER && cluster->serves_clients && !native && !cluster->close_deadline_ns) {
+        if (nodei_native_open(cluster->node, &native, &err) != BASE_OK) {
+            cluster->serves_clients = false;
+            nodei_cluster_refuse(cluster, err.text);
+            return;
+        }
+        nodei_service_set_state(cluster, &nodei_native_service, native);
+        cluster->view = &view;
+    }
+    if (native)
+        nodei_native_changed(native);
+}
+
+static void stop(struct nodei_cluster *cluster)
+{
+    nodei_native_stop(nodei_native_get_state(cluster));
+}
+
+static void close_native(struct nodei_cluster *cluster)
+{
+    nodei_native_close(nodei_native_get_state(cluster));
+    nodei_service_set_state(cluster, &nodei_native_service, NULL);
+    cluster->view = NULL;
+}
 
 const struct nodei_service nodei_native_service = {
-    .check = check, .look = look, .stop = stop, .close = close_native, .view = &view};
+    .check = check, .look = look, .stop = stop, .close = close_native};

@@ -45,5 +45,7 @@ void nodei_native_clients(struct nodei_native *native,
                           void *ctx);
 
 extern const struct nodei_service nodei_native_service;
+/* Returns the cluster's server, or NULL if it does not serve CQL clients. */
+struct nodei_native *nodei_native_get_state(const struct nodei_cluster *cluster);
 
 #endif

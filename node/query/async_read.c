@@ -138,13 +138,25 @@ static enum cql_answer next_row(struct nodei_loop_read *r)
     }
 }
 
+/* The state of nodei_reads_service: closed reads that are kept for reuse. */
+struct spare_reads {
+    struct nodei_loop_read *first;
+    unsigned count;
+};
+
+static struct spare_reads *get_spares(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_reads_service);
+}
+
 static struct nodei_loop_read *take_read(struct nodei_cluster *cluster)
 {
-    struct nodei_loop_read *r = cluster->spare_reads;
+    struct spare_reads *spares = get_spares(cluster);
+    struct nodei_loop_read *r = spares->first;
     if (!r)
         return calloc(1, sizeof *r);
-    cluster->spare_reads = r->next;
-    cluster->spare_read_count--;
+    spares->first = r->next;
+    spares->count--;
     struct base_source *merge = r->merge;
     *r = (struct nodei_loop_read){.merge = merge};
     return r;
@@ -155,17 +167,6 @@ static void free_read(struct nodei_loop_read *r)
     if (r->merge)
         r->merge->ops->close(r->merge);
     free(r);
-}
-
-static void reads_free(struct nodei_cluster *cluster)
-{
-    nodei_read_admission_fini(&cluster->read_admission);
-    while (cluster->spare_reads) {
-        struct nodei_loop_read *r = cluster->spare_reads;
-        cluster->spare_reads = r->next;
-        free_read(r);
-    }
-    cluster->spare_read_count = 0;
 }
 
 /* Opens a read of a virtual table. */
@@ -246,55 +247,35 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
             r->rows.source = NULL; /* keep the merge for reuse */
         base_rows_close(&r->rows);
     }
-    if (cluster->spare_read_count == SPARE_MAX ||
+    struct spare_reads *spares = get_spares(cluster);
+    if (spares->count == SPARE_MAX ||
         (r->merge && base_merge_reopen(r->merge, NULL, 0, &none, NULL) != BASE_OK)) {
         free_read(r);
         return;
     }
-    r->next = cluster->spare_reads;
-    cluster->spare_reads = r;
-    cluster->spare_read_count++;
+    r->next = spares->first;
+    spares->first = r;
+    spares->count++;
 }
 
 /* The service. */
 
-static void start_keyspaces(struct nodei_cluster *cluster)
+static int init_spares(struct nodei_cluster *cluster, struct base_err *err)
 {
-    if (cluster->serves_clients)
-        nodei_system_keyspaces_start(cluster->node);
+    struct spare_reads *spares = calloc(1, sizeof *spares);
+    nodei_service_set_state(cluster, &nodei_reads_service, spares);
+    return spares ? BASE_OK : base_err_no_memory(err, "cluster");
 }
 
-static void check_keyspaces(struct nodei_cluster *cluster)
+static void free_spares(struct nodei_cluster *cluster)
 {
-    nodei_system_keyspaces_check(cluster->node);
+    struct spare_reads *spares = get_spares(cluster);
+    while (spares && spares->first) {
+        struct nodei_loop_read *r = spares->first;
+        spares->first = r->next;
+        free_read(r);
+    }
+    free(spares);
 }
 
-static void stop_keyspaces(struct nodei_cluster *cluster)
-{
-    nodei_system_keyspaces_stop(cluster->node);
-}
-
-static void put_history(struct nodei_cluster *cluster, const struct repl_repair_report *report)
-{
-    if (cluster->serves_clients) /* otherwise this node does not create the tables either */
-        nodei_repair_history_put(cluster->node, report);
-}
-
-static void put_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
-{
-    if (cluster->serves_clients)
-        nodei_view_status_put(cluster->node, view_id, built);
-}
-
-static bool keyspaces_are_done(struct nodei_cluster *cluster, bool late)
-{
-    return (!cluster->system_keyspaces && !cluster->histories_writing) || late;
-}
-
-const struct nodei_service nodei_query_service = {.look = check_keyspaces,
-                                                  .on_member = start_keyspaces,
-                                                  .stop = stop_keyspaces,
-                                                  .repaired = put_history,
-                                                  .view_built = put_view_status,
-                                                  .is_done = keyspaces_are_done,
-                                                  .free = reads_free};
+const struct nodei_service nodei_reads_service = {.init = init_spares, .free = free_spares};

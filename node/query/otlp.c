@@ -33,6 +33,12 @@ struct nodei_spans {
     bool sending;
 };
 
+/* Returns NULL if spans are not exported. */
+static struct nodei_spans *get_spans(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_spans_service);
+}
+
 static void on_timer(struct net_timer *timer);
 
 /* Sending. */
@@ -105,7 +111,7 @@ static void on_timer(struct net_timer *timer)
 
 bool nodei_spans_wanted(const struct nodei_cluster *cluster)
 {
-    return cluster->spans != NULL;
+    return get_spans(cluster) != NULL;
 }
 
 static bool from_hex(const uint8_t *text, uint8_t *out, size_t len)
@@ -196,7 +202,7 @@ static int put_query(struct base_buf *out, const char *text)
 
 void nodei_span_put(struct nodei_cluster *cluster, const struct nodei_span *span)
 {
-    struct nodei_spans *s = cluster->spans;
+    struct nodei_spans *s = get_spans(cluster);
     struct base_json_writer json;
     struct base_buf query;
     const size_t before = s->waiting.len;
@@ -270,27 +276,29 @@ static int spans_open(struct nodei_cluster *cluster, struct base_err *err)
              : endpoint[strlen(endpoint) - 1] == '/' ? "v1/traces"
                                                      : "/v1/traces");
     base_redact_url(s->url, s->redacted_url, sizeof s->redacted_url);
-    cluster->spans = s;
+    nodei_service_set_state(cluster, &nodei_spans_service, s);
     return net_http_client_new(cluster->loop, &s->client, err);
 }
 
 static void spans_stop(struct nodei_cluster *cluster)
 {
-    if (cluster->spans)
-        send_spans(cluster->spans);
+    struct nodei_spans *s = get_spans(cluster);
+    if (s)
+        send_spans(s);
 }
 
 static bool spans_are_done(struct nodei_cluster *cluster, bool late)
 {
-    return late || !cluster->spans || !cluster->spans->sending;
+    const struct nodei_spans *s = get_spans(cluster);
+    return late || !s || !s->sending;
 }
 
 static void spans_close(struct nodei_cluster *cluster)
 {
-    struct nodei_spans *s = cluster->spans;
+    struct nodei_spans *s = get_spans(cluster);
     if (!s)
         return;
-    cluster->spans = NULL;
+    nodei_service_set_state(cluster, &nodei_spans_service, NULL);
     net_loop_disarm(cluster->loop, &s->timer);
     net_http_client_free(s->client);
     if (s->sending)

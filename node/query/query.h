@@ -41,13 +41,18 @@ void nodei_client_init_on_loop(struct nodei_client *client, struct node *node);
 
 /* System keyspaces (system_keyspaces.c). */
 
-/* Starts creating system_auth, system_traces and system_distributed in the background. Call it on
- * the loop's thread when the node has become a member. */
-void nodei_system_keyspaces_start(struct node *node);
-/* Schedules a change of the replication of system_auth if the members or the schema require one. */
-void nodei_system_keyspaces_check(struct node *node);
-/* Stops the background work when the cluster closes. */
-void nodei_system_keyspaces_stop(struct node *node);
+/* Creates system_auth, system_traces and system_distributed in the background when the node has
+ * become a member, and records repairs and view builds in them. */
+extern const struct nodei_service nodei_system_keyspaces_service;
+/* The state of that service. Use it on the loop's thread only. */
+struct nodei_system_keyspaces_state {
+    struct nodei_system_keyspaces *creator; /* NULL unless this node maintains the keyspaces */
+    size_t traces_writing;                  /* writes in flight to system_traces */
+    size_t histories_writing;               /* writes in flight to system_distributed */
+};
+struct nodei_cluster;
+struct nodei_system_keyspaces_state *
+nodei_system_keyspaces_get_state(const struct nodei_cluster *cluster);
 
 /* Tracing (tracing.c). */
 
@@ -112,7 +117,8 @@ BASE_MUST int nodei_query_run_for(struct node_query *query, struct nodei_query_c
                                   const struct node_query_options *options,
                                   const struct cql_result **result, struct base_err *err);
 
-extern const struct nodei_service nodei_query_service, nodei_spans_service;
+/* These keep closed reads for reuse (async_read.c) and export spans (otlp.c). */
+extern const struct nodei_service nodei_reads_service, nodei_spans_service;
 
 /* Opens a source over the rows of a virtual table (blocking.c). Any thread but the loop's may call
  * this. */

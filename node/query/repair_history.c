@@ -34,7 +34,7 @@ static void finish_write(struct history *h)
         base_logf(h->node->log, BASE_LOG_INFO, "a repair is not in repair_history: %s",
                   h->write.err.text);
     nodei_query_end(&h->write);
-    h->node->cluster->histories_writing--;
+    nodei_system_keyspaces_get_state(h->node->cluster)->histories_writing--;
     base_arena_fini(&h->arena);
     free(h);
 }
@@ -229,11 +229,11 @@ void nodei_repair_history_put(struct node *node, const struct repl_repair_report
 {
     struct nodei_cluster *cluster = node->cluster;
     struct history *h = NULL;
-    if (report->count && cluster->histories_writing < WRITING_MAX)
+    if (report->count && nodei_system_keyspaces_get_state(cluster)->histories_writing < WRITING_MAX)
         h = calloc(1, sizeof *h);
     if (!h)
         return;
-    cluster->histories_writing++;
+    nodei_system_keyspaces_get_state(cluster)->histories_writing++;
     h->node = node;
     base_arena_init(&h->arena);
     write_history(h, report);

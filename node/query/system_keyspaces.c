@@ -119,7 +119,7 @@ static struct nodei_cluster *cluster_of(const struct nodei_system_keyspaces *k)
 static void keyspaces_free(struct nodei_system_keyspaces *k)
 {
     net_loop_disarm(cluster_of(k)->loop, &k->timer);
-    cluster_of(k)->system_keyspaces = NULL;
+    nodei_system_keyspaces_get_state(cluster_of(k))->creator = NULL;
     cql_result_fini(&k->result);
     base_arena_fini(&k->arena);
     free(k);
@@ -248,17 +248,19 @@ static void run_statements(struct nodei_system_keyspaces *k)
         (void)check_statement(k);
 }
 
-/* The delay grows with the node's position among the members, so that they do not all act at
+/* Schedules a change of the replication of system_auth if the members or the schema require one.
+ * The delay grows with the node's position among the members, so that they do not all act at
  * once. */
-void nodei_system_keyspaces_check(struct node *node)
+static void check_auth_replication(struct nodei_cluster *cluster)
 {
-    struct nodei_system_keyspaces *k = node->cluster->system_keyspaces;
+    struct node *node = cluster->node;
+    struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
     char text[AUTH_TEXT_MAX];
     if (!k || k->stopping || k->in_flight || k->next < BASE_COUNT(statements) || k->timer.armed ||
-        !put_auth_change(node->cluster->repl, text, sizeof text))
+        !put_auth_change(cluster->repl, text, sizeof text))
         return;
-    int self = ring_member_find(repl_ring(node->cluster->repl), node->identity.host_id);
-    net_loop_arm(node->cluster->loop, &k->timer,
+    int self = ring_member_find(repl_ring(cluster->repl), node->identity.host_id);
+    net_loop_arm(cluster->loop, &k->timer,
                  SECOND / 5 + (uint64_t)(self > 0 ? self < 10 ? self : 10 : 0) * SECOND);
 }
 
@@ -277,10 +279,11 @@ static void fired(struct net_timer *timer)
     run_statements(BASE_CONTAINER(timer, struct nodei_system_keyspaces, timer));
 }
 
-void nodei_system_keyspaces_start(struct node *node)
+static void start_creator(struct nodei_cluster *cluster)
 {
-    struct nodei_cluster *cluster = node->cluster;
-    if (node->coordinator_only || cluster->system_keyspaces)
+    struct node *node = cluster->node;
+    struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
+    if (!cluster->serves_clients || state->creator)
         return;
     struct nodei_system_keyspaces *k = calloc(1, sizeof *k);
     if (!k) {
@@ -293,18 +296,67 @@ void nodei_system_keyspaces_start(struct node *node)
     cql_result_init(&k->result, 65536);
     k->timer.fired = fired;
     k->wait_ns = SECOND;
-    cluster->system_keyspaces = k;
+    state->creator = k;
     net_loop_arm(cluster->loop, &k->timer,
                  repl_ring(cluster->repl)->member_count > 1 ? FIRST_WAIT_NS : 0);
 }
 
-void nodei_system_keyspaces_stop(struct node *node)
+static void stop_creator(struct nodei_cluster *cluster)
 {
-    struct nodei_system_keyspaces *k = node->cluster->system_keyspaces;
+    struct nodei_system_keyspaces *k = nodei_system_keyspaces_get_state(cluster)->creator;
     if (!k)
         return;
     k->stopping = true; /* repl_close() ends a change in progress */
-    net_loop_disarm(node->cluster->loop, &k->timer);
+    net_loop_disarm(cluster->loop, &k->timer);
     if (!k->in_flight)
         keyspaces_free(k);
 }
+
+/* The service. */
+
+struct nodei_system_keyspaces_state *
+nodei_system_keyspaces_get_state(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_system_keyspaces_service);
+}
+
+static int init_state(struct nodei_cluster *cluster, struct base_err *err)
+{
+    struct nodei_system_keyspaces_state *state = calloc(1, sizeof *state);
+    nodei_service_set_state(cluster, &nodei_system_keyspaces_service, state);
+    return state ? BASE_OK : base_err_no_memory(err, "cluster");
+}
+
+static void free_state(struct nodei_cluster *cluster)
+{
+    free(nodei_system_keyspaces_get_state(cluster));
+}
+
+static void put_history(struct nodei_cluster *cluster, const struct repl_repair_report *report)
+{
+    if (cluster->serves_clients) /* otherwise this node does not create the tables either */
+        nodei_repair_history_put(cluster->node, report);
+}
+
+static void put_view_status(struct nodei_cluster *cluster, struct base_uuid view_id, bool built)
+{
+    if (cluster->serves_clients)
+        nodei_view_status_put(cluster->node, view_id, built);
+}
+
+static bool is_done(struct nodei_cluster *cluster, bool late)
+{
+    const struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
+    return (!state->creator && !state->histories_writing) || late;
+}
+
+const struct nodei_service nodei_system_keyspaces_service = {
+    .init = init_state,
+    .look = check_auth_replication,
+    .on_member = start_creator,
+    .repaired = put_history,
+    .view_built = put_view_status,
+    .stop = stop_creator,
+    .is_done = is_done,
+    .free = free_state,
+};

@@ -291,8 +291,8 @@ static void finish_write(struct nodei_trace *trace)
         base_logf(trace->node->log, BASE_LOG_WARN, "a trace was not written: %s",
                   trace->write.err.text);
     nodei_query_end(&trace->write);
-    BASE_ASSERT(cluster->traces_writing > 0);
-    cluster->traces_writing--;
+    BASE_ASSERT(nodei_system_keyspaces_get_state(cluster)->traces_writing > 0);
+    nodei_system_keyspaces_get_state(cluster)->traces_writing--;
     trace_free(trace);
 }
 
@@ -481,12 +481,12 @@ void nodei_trace_end(struct nodei_client *client)
         trace_free(trace);
         return;
     }
-    if (cluster->traces_writing >= WRITING_MAX) {
+    if (nodei_system_keyspaces_get_state(cluster)->traces_writing >= WRITING_MAX) {
         base_logf(trace->node->log, BASE_LOG_WARN, "a trace was dropped: %d are being written",
                   WRITING_MAX);
         trace_free(trace);
         return;
     }
-    cluster->traces_writing++;
+    nodei_system_keyspaces_get_state(cluster)->traces_writing++;
     write_events(trace, BASE_CL_QUORUM);
 }

@@ -21,7 +21,7 @@ static void finish_write(struct status *s)
         base_logf(s->node->log, BASE_LOG_INFO, "a view is not in view_build_status: %s",
                   s->write.err.text);
     nodei_query_end(&s->write);
-    s->node->cluster->histories_writing--;
+    nodei_system_keyspaces_get_state(s->node->cluster)->histories_writing--;
     free(s);
 }
 
@@ -44,7 +44,7 @@ void nodei_view_status_put(struct node *node, struct base_uuid view_id, bool bui
         nodei_value(view->name.data, view->name.len),
         nodei_value(node->identity.host_id.b, sizeof node->identity.host_id.b),
         nodei_value_text(built ? "SUCCESS" : "STARTED")};
-    node->cluster->histories_writing++;
+    nodei_system_keyspaces_get_state(node->cluster)->histories_writing++;
     s->node = node;
     s->write.done = done;
     if (nodei_query_start(&s->write, node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==

@@ -221,7 +221,7 @@ static void fill_internode_outbound(struct nodei_fill *fill)
 
 static struct nodei_cluster *cluster_of(const struct nodei_fill *fill)
 {
-    return fill->repl && fill->node->cluster->native ? fill->node->cluster : NULL;
+    return fill->repl && fill->node->cluster->view ? fill->node->cluster : NULL;
 }
 
 static void put_client(void *ctx, const struct nodei_native_client *client)

@@ -25,14 +25,14 @@ static void ask_port(void *ctx, struct repl *repl)
 {
     struct asked_port *asked = ctx;
     (void)repl;
-    if (asked->node->cluster->native)
-        asked->port = nodei_native_port(asked->node->cluster->native);
+    if (nodei_native_get_state(asked->node->cluster))
+        asked->port = nodei_native_port(nodei_native_get_state(asked->node->cluster));
 }
 
 static void count_held(void *ctx, struct repl *repl)
 {
     size_t *count = ctx;
-    const struct nodei_native *native = daemons[*count].node->cluster->native;
+    const struct nodei_native *native = nodei_native_get_state(daemons[*count].node->cluster);
     (void)repl;
     *count = native ? native->limits.use.held[NODEI_POOL_REQUESTS] +
                           native->limits.use.held[NODEI_POOL_RESPONSES]

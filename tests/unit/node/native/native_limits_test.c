@@ -8,6 +8,7 @@
 
 #include "base/consistency.h"
 #include "node/cluster/cluster.h"
+#include "node/native/native.h"
 #include "node/native/native_private.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/native/native_client.h"
@@ -23,7 +24,7 @@ struct held {
 
 static void look(void *ctx, struct repl *repl)
 {
-    const struct nodei_native *native = daemons[0].node->cluster->native;
+    const struct nodei_native *native = nodei_native_get_state(daemons[0].node->cluster);
     (void)repl;
     *(struct held *)ctx =
         (struct held){native->limits.use.held[NODEI_POOL_REQUESTS],
@@ -281,7 +282,7 @@ END_TEST
 static void set_wait_limit(void *ctx, struct repl *repl)
 {
     (void)repl;
-    daemons[0].node->cluster->native->wait_limit_ns = *(uint64_t *)ctx;
+    nodei_native_get_state(daemons[0].node->cluster)->wait_limit_ns = *(uint64_t *)ctx;
 }
 
 /* A client cannot keep its connection forever by reading very slowly. */
@@ -312,7 +313,7 @@ END_TEST
 
 static void push_events(void *ctx, struct repl *repl)
 {
-    struct nodei_native *native = daemons[0].node->cluster->native;
+    struct nodei_native *native = nodei_native_get_state(daemons[0].node->cluster);
     static const uint8_t event[1000];
     (void)repl;
     for (int i = 0; i < 64 && native->conns; i++)
@@ -429,7 +430,7 @@ static enum cql_answer count_transaction(struct cql_ports *ports, struct cql_tra
 static void watch_transactions(void *ctx, struct repl *repl)
 {
     static struct cql_port_ops ops;
-    struct nodei_native_conn *conn = daemons[0].node->cluster->native->conns;
+    struct nodei_native_conn *conn = nodei_native_get_state(daemons[0].node->cluster)->conns;
     (void)ctx;
     (void)repl;
     loop_thread = pthread_self();
@@ -471,7 +472,7 @@ static bool has(const uint8_t *bytes, size_t len, const char *text)
 
 static void look_for_password(void *ctx, struct repl *repl)
 {
-    const struct nodei_native *native = daemons[0].node->cluster->native;
+    const struct nodei_native *native = nodei_native_get_state(daemons[0].node->cluster);
     const struct base_buf *bufs[] = {&native->receive, &native->spare_assembly,
                                      &native->spare_plain};
     (void)repl;
@@ -527,7 +528,7 @@ END_TEST
 static void count_conns(void *ctx, struct repl *repl)
 {
     (void)repl;
-    *(size_t *)ctx = daemons[0].node->cluster->native->conn_count;
+    *(size_t *)ctx = nodei_native_get_state(daemons[0].node->cluster)->conn_count;
 }
 
 static size_t conn_count(void)

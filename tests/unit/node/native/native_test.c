@@ -8,6 +8,7 @@
 
 #include "base/consistency.h"
 #include "node/cluster/cluster.h"
+#include "node/native/native.h"
 #include "node/native/native_private.h"
 #include "node/os/os.h"
 #include "tests/lib/ck.h"
@@ -369,7 +370,8 @@ struct kept {
 
 static void look_at_prepared(void *ctx, struct repl *repl)
 {
-    const struct nodei_prepared_cache *cache = &daemons[0].node->cluster->native->prepared;
+    const struct nodei_prepared_cache *cache =
+        &nodei_native_get_state(daemons[0].node->cluster)->prepared;
     struct kept *kept = ctx;
     (void)repl;
     *kept = (struct kept){.statements = cache->count, .bytes = cache->size_bytes};

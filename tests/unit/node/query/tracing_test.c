@@ -155,7 +155,8 @@ START_TEST(without_the_tables)
     OK(nodei_on_loop(daemons[1].node, begin, (void *)(uintptr_t) "x", &fixture.err));
     nodei_trace_event(&c.client, "y");
     OK(nodei_on_loop(daemons[1].node, end, NULL, &fixture.err));
-    ck_assert_uint_eq(daemons[1].node->cluster->traces_writing, 0);
+    ck_assert_uint_eq(nodei_system_keyspaces_get_state(daemons[1].node->cluster)->traces_writing,
+                      0);
 }
 END_TEST
 

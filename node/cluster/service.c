@@ -1,0 +1,48 @@
+/* The cluster's table of services and their state pointers (service.h). */
+#include "node/cluster/service.h"
+
+#include "node/cluster/cluster.h"
+
+/* Returns the index of `service`, or that of the first unused entry if it is not in the table. */
+static size_t find_service(const struct nodei_cluster *cluster, const struct nodei_service *service)
+{
+    size_t i = 0;
+    while (cluster->services[i] && cluster->services[i] != service)
+        i++;
+    return i;
+}
+
+void nodei_services_add(struct nodei_cluster *cluster, const struct nodei_service *const *services)
+{
+    for (; services && *services; services++) {
+        size_t i = find_service(cluster, *services);
+        BASE_ASSERT(i < NODEI_SERVICES_MAX && !cluster->services[i]);
+        cluster->services[i] = *services;
+        if ((*services)->guard)
+            cluster->guard = (*services)->guard;
+    }
+}
+
+int nodei_services_init(struct nodei_cluster *cluster, struct base_err *err)
+{
+    int rc = BASE_OK;
+    NODEI_EACH_SERVICE(cluster, service, init)
+    if (rc == BASE_OK)
+        rc = service->init(cluster, err);
+    return rc;
+}
+
+void *nodei_service_get_state(const struct nodei_cluster *cluster,
+                              const struct nodei_service *service)
+{
+    size_t i = find_service(cluster, service);
+    return cluster->services[i] ? cluster->service_states[i] : NULL;
+}
+
+void nodei_service_set_state(struct nodei_cluster *cluster, const struct nodei_service *service,
+                             void *state)
+{
+    size_t i = find_service(cluster, service);
+    BASE_ASSERT(cluster->services[i]);
+    cluster->service_states[i] = state;
+}
