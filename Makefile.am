@@ -45,6 +45,8 @@ include net/Makefile.inc
 include replication/Makefile.inc
 include node/Makefile.inc
 include driver/Makefile.inc
+include server/Makefile.inc
+include tools/Makefile.inc
 include vtab/Makefile.inc
 include cli/Makefile.inc
 

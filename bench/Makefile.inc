@@ -17,7 +17,7 @@ bench_kvbench_CPPFLAGS += -DBENCH_ROCKSDB -I$(ROCKSDB_DIR)/include
 bench_kvbench_LDADD += $(ROCKSDB_DIR)/librocksdb.a -lstdc++ -lsnappy -llz4 -lzstd -lz -lbz2 -ldl -lm
 endif
 bench_clusterbench_SOURCES = bench/clusterbench.c
-bench_clusterbench_LDADD = $(NODE_LIBS)
+bench_clusterbench_LDADD = $(SERVER_LIBS)
 bench_movebench_SOURCES = bench/movebench.c
 bench_movebench_LDADD = libring.la libbase.la
 bench_driverbench_SOURCES = bench/driverbench.c

@@ -38,6 +38,7 @@
 #include "net/net.h"
 #include "node/client.h"
 #include "node/os/os.h"
+#include "server/server.h"
 
 enum { NODES = 3, VALUE_LEN = 100, KEY_LEN = 16, IN_FLIGHT_MAX = 1024 };
 
@@ -182,7 +183,7 @@ static pid_t start_node(int i)
     struct base_err err = {0};
     node_options(i, options, listen, seeds, dir);
     struct node_daemon_config config = {
-        .node = {.dir = dir, .options = options, .option_count = 4}};
+        .node = {.dir = dir, .options = options, .option_count = 4, .services = server_services}};
     if (node_daemon_run(&config, &err) != BASE_OK)
         fprintf(stderr, "node %d: %s\n", i + 1, err.text);
     _exit(0);
@@ -195,7 +196,8 @@ static struct node *open_member(struct node_session **session)
     struct base_err err = {0};
     struct node *node;
     node_options(0, options, listen, seeds, dir);
-    struct node_config config = {.dir = dir, .options = options, .option_count = 4};
+    struct node_config config = {
+        .dir = dir, .options = options, .option_count = 4, .services = server_services};
     if (node_open(&config, &node, &err) != BASE_OK ||
         node_session_new(node, session, &err) != BASE_OK ||
         node_wait_ready(*session, &err) != BASE_OK)

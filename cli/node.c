@@ -8,6 +8,7 @@
 #include "cli/core/command.h"
 #include "cli/log.h"
 #include "node/client.h"
+#include "server/server.h"
 
 enum { OPTIONS_MAX = 128 };
 
@@ -89,7 +90,8 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
 {
     static struct arguments a;
     struct base_log log;
-    struct node_daemon_config config = {.node.log = &log, .program = "/proc/self/exe"};
+    struct node_daemon_config config = {.node = {.log = &log, .services = server_services},
+                                        .program = "/proc/self/exe"};
     struct base_err err = {0};
     (void)options;
     cli_log_init(&log);

@@ -9,6 +9,7 @@
 #include "cli/core/command.h"
 #include "net/net.h"
 #include "node/client.h"
+#include "server/server.h"
 
 /* A command that changes state, such as a compaction, may take an hour. A read-only command returns
  * immediately unless the node is paused. */
@@ -208,7 +209,7 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
                             struct base_buf *json, struct base_err *err)
 {
     static const struct node_option salvage = {"commitlog_salvage", "true"};
-    struct node_config config = {.dir = dir};
+    struct node_config config = {.dir = dir, .services = server_services};
     struct node *node;
     char store[PATH_MAX];
     base_buf_init(json, RESPONSE_SIZE_MAX);

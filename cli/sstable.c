@@ -3,7 +3,7 @@
 
 #include "cli/command_table.h"
 #include "cli/core/command.h"
-#include "node/client.h"
+#include "tools/tools.h"
 
 static int print(void *ctx, struct base_slice text)
 {

@@ -14,10 +14,10 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/foreign/foreign.h"
+#include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
 #include "node/session/backend.h"
-#include "node/share/share.h"
 
 /* Starts a new event loop for a coordinator-only node on the child's first request. The previous
  * loop's thread exists only in the parent. */

@@ -32,10 +32,10 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/foreign/foreign.h"
+#include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
 #include "node/session/backend.h"
-#include "node/share/share.h"
 
 /* The data directory. */
 

@@ -1,6 +1,6 @@
 /* Ownership of a data directory. The owner holds the lock and has the catalog, identity, store and
  * schema open. The first process to open the directory becomes the owner, and later ones send it
- * their requests (node/share/). When the owner exits, the next process that needs it takes over. A
+ * their requests (node/ipc/). When the owner exits, the next process that needs it takes over. A
  * daemon must own its directory, so an owner that can work as an attached process yields to it. A
  * reader never becomes the owner (docs/decisions/0041).
  *
@@ -27,11 +27,11 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/core/progress.h"
+#include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
-#include "node/share/share.h"
 #include "ring/members.h"
 
 /* Replaying up to this much at the next start is cheaper than flushing it now. */

@@ -1,15 +1,12 @@
-/* The services that a node provides besides replication (node/cluster/service.h), in the order in
- * which they are opened. */
+/* The services that every node in a cluster runs (node/cluster/service.h), in the order in which
+ * they are opened. */
 #include "node/auth/auth.h"
-#include "node/dashboard/dashboard.h"
-#include "node/http/http.h"
-#include "node/native/native.h"
 #include "node/node_private.h"
 #include "node/query/query.h"
 
 const struct nodei_service *const nodei_services[] = {
-    &nodei_reads_service,  &nodei_system_keyspaces_service,
-    &nodei_spans_service,  &nodei_auth_service,
-    &nodei_native_service, &nodei_dashboard_service,
-    &nodei_api_service,    NULL,
+    &nodei_reads_service,
+    &nodei_system_keyspaces_service,
+    &nodei_spans_service,
+    &nodei_auth_service,
 };

@@ -1,7 +1,7 @@
 # packaging/: `make wheel` for pip, `make npm-package`, `make deb` and `make image` (a container's), in packages/ of the build folder.
 packaged_native = packages/native/ringlet.so
 $(packaged_native): ringlet$(EXEEXT) ringlet.so packaging/native/build packaging/native/newer.c
-	$(AM_V_GEN)CC='$(CC)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a $(NODE_LIBS:%.la=.libs/%.a)' \
+	$(AM_V_GEN)CC='$(CC)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a .libs/libtools.a $(SERVER_LIBS:%.la=.libs/%.a)' \
 	    $(srcdir)/packaging/native/build packages/native
 
 packages/python/tools/.complete: $(srcdir)/packaging/python/build

@@ -7,6 +7,7 @@
  *    the end the node is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
 #include "base/consistency.h"
+#include "server/server.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
 
@@ -394,6 +395,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         .owner_file = is_directory ? get_database_of_store(link, file, sizeof file) : NULL,
         .untrusted = is_directory && link->origin != VTABI_ORIGIN_FUNCTION,
         .location = link->location,
+        .services = server_services,
     };
     if (link->location)
         config.credentials = vtabi_get_credentials(link);

@@ -4,7 +4,7 @@
  * comments: one missing quote turns strings into keywords and keywords into strings, SQL carries
  * CQL inside a string, and a statement that is commented out still contains its password.
  *
- * node/dashboard/page/console.js has a coarser form of these rules for the browser. */
+ * server/dashboard/page/console.js has a coarser form of these rules for the browser. */
 #include "base/redact/redact.h"
 
 #include <stdio.h>

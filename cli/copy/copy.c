@@ -17,6 +17,7 @@
 #include "cli/copy/copy_private.h"
 #include "cli/core/command.h"
 #include "node/client.h"
+#include "server/server.h"
 
 #define PAUSE_US 200000 /* between two passes */
 
@@ -52,6 +53,7 @@ static int open_side(const struct job *job, struct cli_side *side, const char *s
     struct stat st;
     struct node_config config = {
         .dir = side->name,
+        .services = server_services,
         .credentials = {.secret_file = secret,
                         .ca = job->options->cacert,
                         .certificate = job->options->cert,

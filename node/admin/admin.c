@@ -16,8 +16,8 @@
 #include "node/admin/render.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
+#include "node/config/snitch.h"
 #include "node/core/core.h"
-#include "node/core/snitch.h"
 
 /* Shared helpers. */
 

@@ -4,7 +4,7 @@
  * Invariants:
  *  1. While the loop thread runs, only it uses `repl`, `internode`, `server` and `api`. Before it
  *     starts they belong to the opening thread, and after it is joined to the closing thread.
- *  2. The loop never blocks. Work that may block is in stages.c and node/http/api.c.
+ *  2. The loop never blocks. Work that may block is in stages.c and server/http/api.c.
  *  3. Shutdown first refuses new peer requests, then waits until no port operation is pending, then
  *     calls repl_close, and then closes the rest. */
 #include <stdio.h>
@@ -21,8 +21,8 @@
 #include "node/cluster/owned_ranges.h"
 #include "node/cluster/seeds.h"
 #include "node/cluster/service.h"
+#include "node/config/snitch.h"
 #include "node/core/core.h"
-#include "node/core/snitch.h"
 #include "node/os/os.h"
 #include "replication/replication.h"
 

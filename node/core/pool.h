@@ -1,5 +1,5 @@
 /* A thread-safe connection pool. A thread has exclusive use of a connection for one request and
- * then returns it. The pool is used for connections to the directory's owner (node/share/) and to a
+ * then returns it. The pool is used for connections to the directory's owner (node/ipc/) and to a
  * foreign cluster (node/foreign/). */
 #ifndef NODE_CORE_POOL_H
 #define NODE_CORE_POOL_H

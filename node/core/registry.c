@@ -17,8 +17,8 @@
 
 #include "base/fs.h"
 #include "node/client.h"
+#include "node/config/snitch.h"
 #include "node/core/core.h"
-#include "node/core/snitch.h"
 #include "node/os/os.h"
 
 static struct {

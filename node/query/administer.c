@@ -7,8 +7,8 @@
 #include "cql/exec.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
+#include "node/config/snitch.h"
 #include "node/core/core.h"
-#include "node/core/snitch.h"
 #include "node/system/system.h"
 #include "replication/replication.h"
 

@@ -91,7 +91,7 @@ void nodei_repair_history_put(struct node *node, const struct repl_repair_report
  * a materialized view (view_status.c). */
 void nodei_view_status_put(struct node *node, struct base_uuid view_id, bool built);
 
-/* The native protocol server (node/native). */
+/* The native protocol server (server/native). */
 
 /* Counters since the listener was opened, followed by gauges. */
 struct nodei_native_stats {

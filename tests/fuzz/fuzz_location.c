@@ -1,7 +1,7 @@
 /* Fuzz target: a cluster URL, as it appears in a table definition. An accepted URL must have a
  * canonical form that parses to the same location, and its hosts must be safe to put into another
  * URL. A rejected URL must not be quoted, because it may contain a password. */
-#include "node/core/location.h"
+#include "node/config/location.h"
 
 #include <stdlib.h>
 

@@ -11,12 +11,12 @@ tests_unit_node_os_executor_test_SOURCES = tests/unit/node/os/executor_test.c
 tests_unit_node_os_executor_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_os_executor_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/core/options_test
-TESTS += tests/unit/node/core/options_test
-EXTRA_DIST += tests/unit/node/core/cassandra.yaml
-tests_unit_node_core_options_test_SOURCES = tests/unit/node/core/options_test.c
-tests_unit_node_core_options_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_core_options_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/node/config/options_test
+TESTS += tests/unit/node/config/options_test
+EXTRA_DIST += tests/unit/node/config/cassandra.yaml
+tests_unit_node_config_options_test_SOURCES = tests/unit/node/config/options_test.c
+tests_unit_node_config_options_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_node_config_options_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/os/posix_test
 TESTS += tests/unit/node/os/posix_test
@@ -30,18 +30,18 @@ tests_unit_node_os_supervisor_test_SOURCES = tests/unit/node/os/supervisor_test.
 tests_unit_node_os_supervisor_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_os_supervisor_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/share/channel_test
-TESTS += tests/unit/node/share/channel_test
-tests_unit_node_share_channel_test_SOURCES = tests/unit/node/share/channel_test.c
-tests_unit_node_share_channel_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_share_channel_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/node/ipc/channel_test
+TESTS += tests/unit/node/ipc/channel_test
+tests_unit_node_ipc_channel_test_SOURCES = tests/unit/node/ipc/channel_test.c
+tests_unit_node_ipc_channel_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_node_ipc_channel_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 # The whole node.
-check_PROGRAMS += tests/unit/node/share/share_test
-TESTS += tests/unit/node/share/share_test
-tests_unit_node_share_share_test_SOURCES = tests/unit/node/share/share_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_share_share_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_share_share_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/node/ipc/ipc_test
+TESTS += tests/unit/node/ipc/ipc_test
+tests_unit_node_ipc_ipc_test_SOURCES = tests/unit/node/ipc/ipc_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
+tests_unit_node_ipc_ipc_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_node_ipc_ipc_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/admin/admin_test
 TESTS += tests/unit/node/admin/admin_test
@@ -49,17 +49,11 @@ tests_unit_node_admin_admin_test_SOURCES = tests/unit/node/admin/admin_test.c te
 tests_unit_node_admin_admin_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_admin_admin_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/tools/tools_test
-TESTS += tests/unit/node/tools/tools_test
-tests_unit_node_tools_tools_test_SOURCES = tests/unit/node/tools/tools_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_tools_tools_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_tools_tools_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
-
 check_PROGRAMS += tests/unit/node/session/index_test
 TESTS += tests/unit/node/session/index_test
 tests_unit_node_session_index_test_SOURCES = tests/unit/node/session/index_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_session_index_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_session_index_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+tests_unit_node_session_index_test_LDADD = libtools.la $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/admin/admin_cluster_test
 TESTS += tests/unit/node/admin/admin_cluster_test
@@ -79,11 +73,7 @@ tests_unit_node_open_test_SOURCES = tests/unit/node/open_test.c tests/unit/node/
 tests_unit_node_open_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_open_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/http/cql_test
-TESTS += tests/unit/node/http/cql_test
-tests_unit_node_http_cql_test_SOURCES = tests/unit/node/http/cql_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_http_cql_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_http_cql_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/node/session/session_test
 TESTS += tests/unit/node/session/session_test
 tests_unit_node_session_session_test_SOURCES = tests/unit/node/session/session_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
@@ -107,7 +97,7 @@ TESTS += tests/unit/node/system/system_cluster_test
 tests_unit_node_system_system_cluster_test_SOURCES = tests/unit/node/system/system_cluster_test.c tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h \
 	tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_system_system_cluster_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_system_system_cluster_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+tests_unit_node_system_system_cluster_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/auth/roles_test
 TESTS += tests/unit/node/auth/roles_test
@@ -115,7 +105,7 @@ tests_unit_node_auth_roles_test_SOURCES = tests/unit/node/auth/roles_test.c test
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_auth_roles_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_auth_roles_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+tests_unit_node_auth_roles_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/query/paging_test
 TESTS += tests/unit/node/query/paging_test
@@ -128,7 +118,7 @@ tests_unit_node_query_tracing_test_SOURCES = tests/unit/node/query/tracing_test.
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_query_tracing_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_query_tracing_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+tests_unit_node_query_tracing_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/node/session/counters_test
 TESTS += tests/unit/node/session/counters_test
 tests_unit_node_session_counters_test_SOURCES = tests/unit/node/session/counters_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
@@ -141,39 +131,7 @@ tests_unit_node_session_conditional_test_SOURCES = tests/unit/node/session/condi
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_session_conditional_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_session_conditional_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
-
-check_PROGRAMS += tests/unit/node/native/native_events_test
-TESTS += tests/unit/node/native/native_events_test
-tests_unit_node_native_native_events_test_SOURCES = tests/unit/node/native/native_events_test.c tests/unit/node/native/native_client.c \
-	tests/unit/node/native/native_client.h tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c \
-	tests/unit/node/system/system_rows.h tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_native_native_events_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_native_native_events_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
-
-check_PROGRAMS += tests/unit/node/native/native_limits_test
-TESTS += tests/unit/node/native/native_limits_test
-tests_unit_node_native_native_limits_test_SOURCES = tests/unit/node/native/native_limits_test.c tests/unit/node/native/native_client.c \
-	tests/unit/node/native/native_client.h tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c \
-	tests/unit/node/system/system_rows.h tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_native_native_limits_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_native_native_limits_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
-
-check_PROGRAMS += tests/unit/node/native/native_end_test
-TESTS += tests/unit/node/native/native_end_test
-tests_unit_node_native_native_end_test_SOURCES = tests/unit/node/native/native_end_test.c tests/unit/node/native/native_client.c tests/unit/node/native/native_client.h \
-	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
-	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_native_native_end_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_native_native_end_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
-
-check_PROGRAMS += tests/unit/node/native/native_test
-TESTS += tests/unit/node/native/native_test
-tests_unit_node_native_native_test_SOURCES = tests/unit/node/native/native_test.c tests/unit/node/native/native_client.c tests/unit/node/native/native_client.h \
-	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
-	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_native_native_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_native_native_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+tests_unit_node_session_conditional_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/system/system_alloc_test
 TESTS += tests/unit/node/system/system_alloc_test
@@ -185,25 +143,20 @@ tests_unit_node_system_system_alloc_test_LDADD = $(NODE_LIBS) tests/lib/liballoc
 threaded_tests_more += \
 	tests/unit/node/admin/admin_cluster_test \
 	tests/unit/node/admin/admin_test \
-	tests/unit/node/tools/tools_test \
+	tests/unit/node/auth/roles_test \
 	tests/unit/node/cluster/cluster_test \
-	tests/unit/node/session/conditional_test \
-	tests/unit/node/session/counters_test \
+	tests/unit/node/open_test \
 	tests/unit/node/os/dirlock_test \
 	tests/unit/node/os/executor_test \
-	tests/unit/node/open_test \
 	tests/unit/node/os/posix_test \
-	tests/unit/node/session/session_test \
-	tests/unit/node/session/transaction_test \
-	tests/unit/node/system/system_test \
-	tests/unit/node/system/system_cluster_test \
-	tests/unit/node/auth/roles_test \
 	tests/unit/node/query/paging_test \
 	tests/unit/node/query/tracing_test \
-	tests/unit/node/native/native_end_test \
-	tests/unit/node/native/native_events_test \
-	tests/unit/node/native/native_limits_test \
-	tests/unit/node/native/native_test
+	tests/unit/node/session/conditional_test \
+	tests/unit/node/session/counters_test \
+	tests/unit/node/session/session_test \
+	tests/unit/node/session/transaction_test \
+	tests/unit/node/system/system_cluster_test \
+	tests/unit/node/system/system_test
 
 check_PROGRAMS += tests/unit/node/cluster/read_admission_test
 TESTS += tests/unit/node/cluster/read_admission_test

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "tests/unit/node/node_fixture.h"
+#include "tools/tools.h"
 
 static struct base_buf json, text;
 

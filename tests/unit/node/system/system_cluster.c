@@ -9,6 +9,7 @@
 #include "node/core/core.h"
 #include "node/node_private.h"
 #include "replication/replication.h"
+#include "server/server.h"
 
 struct daemon_node daemons[DAEMONS_MAX];
 
@@ -61,7 +62,8 @@ void daemon_open(int i, ...)
         options[count++].value = va_arg(args, const char *);
     }
     va_end(args);
-    struct node_config config = {.dir = d->dir, .options = options, .option_count = count};
+    struct node_config config = {
+        .dir = d->dir, .options = options, .option_count = count, .services = server_services};
     struct nodei_daemon hooks = {.listen = d->listen};
     OK(nodei_open_configured(&config, &hooks, &d->node, &fixture.err));
     OK(node_session_new(d->node, &d->session, &fixture.err));

@@ -1,0 +1,57 @@
+/* Descriptors of the configuration options. */
+#ifndef NODE_CONFIG_OPTION_H
+#define NODE_CONFIG_OPTION_H
+
+#include "base/bytes.h"
+
+#define KIB 1024ull
+#define MIB (1024 * KIB)
+#define GIB (1024 * MIB)
+#define TIB (1024 * GIB)
+#define MS 1000000ull
+#define SECOND (1000 * MS)
+
+enum nodei_option_kind {
+    NODEI_KIND_TEXT,
+    NODEI_KIND_NUMBER,
+    NODEI_KIND_SIZE,
+    NODEI_KIND_RATE,
+    NODEI_KIND_DURATION,
+    NODEI_KIND_WORD,
+    NODEI_KIND_SET /* one or more of `words`; the value has a bit for each */
+};
+
+struct nodei_option {
+    const char *name;
+    const char *alias; /* an alternative name; may be NULL */
+    enum nodei_option_kind kind;
+    size_t offset;            /* of the field in struct nodei_settings */
+    size_t size;              /* NODEI_KIND_TEXT: the size of the field */
+    uint64_t min, max;        /* inclusive */
+    const char *value;        /* the default */
+    const char *const *words; /* NODEI_KIND_WORD: the value is an index into this */
+    const char *what;         /* one-line description for docs/operations.md */
+};
+enum { NODEI_OPTIONS_MAX = 128, NODEI_OPTION_TEXT = 1024 };
+extern const struct nodei_option nodei_options[];
+extern const size_t nodei_option_count;
+
+/* An option that the ringlet.yaml of an untrusted data directory may set. */
+struct nodei_safe_option {
+    const char *name;
+    uint64_t max; /* inclusive; 0: any value that the option accepts */
+};
+extern const struct nodei_safe_option nodei_safe_options[];
+extern const size_t nodei_safe_option_count;
+
+/* Parses a size such as "64MiB" into bytes. Returns false if `text` is not a size. */
+bool nodei_parse_size(const char *text, uint64_t *bytes);
+
+struct nodei_settings;
+/* Returns true if `name` is the option's name or alias. */
+bool nodei_option_is(const struct nodei_option *o, const char *name);
+/* Writes the value as text in the form that sets it, but without the credentials of a URL. */
+void nodei_option_print(const struct nodei_settings *settings, const struct nodei_option *o,
+                        char *text, size_t size);
+
+#endif

@@ -1,0 +1,318 @@
+/* The table of configuration options. An option has its cassandra.yaml name if it does the same
+ * thing. The table drives parsing, printing, comparison, `ringlet config` and the option reference
+ * in docs/operations.md. */
+#include "lsm/lsm.h"
+#include "node/config/option.h"
+#include "node/config/settings.h"
+#include "node/config/snitch.h"
+#include "ring/ring.h"
+
+static const char *const sync_words[] = {
+    [LSM_SYNC_PERIODIC] = "periodic", [LSM_SYNC_BATCH] = "batch", NULL};
+
+/* Class names without and with the Java package. Odd indexes select password authentication. */
+static const char *const authenticator_words[] = {"AllowAllAuthenticator", "PasswordAuthenticator",
+                                                  "org.apache.cassandra.auth.AllowAllAuthenticator",
+                                                  "org.apache.cassandra.auth.PasswordAuthenticator",
+                                                  NULL};
+static const char *const bool_words[] = {"false", "true", NULL};
+/* In the order of enum nodei_snitch, without and with the Java package. */
+static const char *const snitch_words[] = {"GossipingPropertyFileSnitch",
+                                           "SimpleSnitch",
+                                           "Ec2Snitch",
+                                           "Ec2MultiRegionSnitch",
+                                           NODEI_SNITCH_PACKAGE "GossipingPropertyFileSnitch",
+                                           NODEI_SNITCH_PACKAGE "SimpleSnitch",
+                                           NODEI_SNITCH_PACKAGE "Ec2Snitch",
+                                           NODEI_SNITCH_PACKAGE "Ec2MultiRegionSnitch",
+                                           NULL};
+static const char *const metadata_type_words[] = {
+    [NODEI_EC2_IMDS_V1] = "v1", [NODEI_EC2_IMDS_V2] = "v2", NULL};
+static const char *const naming_words[] = {
+    [NODEI_EC2_STANDARD] = "standard", [NODEI_EC2_LEGACY] = "legacy", NULL};
+/* In the order of the bits of enum net_tls_protocol. */
+static const char *const protocol_words[] = {"TLSv1.2", "TLSv1.3", NULL};
+static const char *const seed_provider_words[] = {"org.apache.cassandra.locator.SimpleSeedProvider",
+                                                  "SimpleSeedProvider", NULL};
+static const char *const compression_words[] = {"none", "dc", "all", NULL};
+static const char *const encryption_words[] = {"none", "all", NULL};
+
+#define TEXT_FIELD(name)                                                                           \
+    offsetof(struct nodei_settings, name), sizeof(((struct nodei_settings *)0)->name)
+#define FIELD(name) offsetof(struct nodei_settings, name), 0
+
+const struct nodei_option nodei_options[] = {
+    {"allow_all_beyond_loopback", NULL, NODEI_KIND_WORD, FIELD(allow_all_beyond_loopback), 0, 1,
+     "false", bool_words,
+     "`true` permits `AllowAllAuthenticator` on a non-loopback address. Anyone who can reach the "
+     "port can then read and write all tables."},
+    {"authenticator", "authenticator.class_name", NODEI_KIND_WORD, FIELD(authenticator), 0, 3,
+     "AllowAllAuthenticator", authenticator_words,
+     "Authentication of CQL clients. `PasswordAuthenticator` requires a role and its password."},
+    {"batch_size_fail_threshold", NULL, NODEI_KIND_SIZE, FIELD(batch_size_fail), 1, 1 * GIB,
+     "50KiB", NULL, "Multi-partition batches larger than this are rejected."},
+    {"batch_size_warn_threshold", NULL, NODEI_KIND_SIZE, FIELD(batch_size_warn), 1, 1 * GIB, "5KiB",
+     NULL, "Batch size above which the client receives a warning."},
+    {"broadcast_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(broadcast_address), 0, 0, "", NULL,
+     "HOST or HOST:PORT at which other nodes reach this node, if it differs from the listen "
+     "address."},
+    {"broadcast_rpc_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(broadcast_rpc_address), 0, 0, "",
+     NULL, "Address of this node that is advertised to clients, if it differs from `rpc_address`."},
+    {"cas_contention_timeout", NULL, NODEI_KIND_DURATION, FIELD(cas_contention_timeout_ns), 10 * MS,
+     3600 * SECOND, "1800ms", NULL,
+     "Contention timeout of lightweight transactions (conditional writes)."},
+    {"cassandra_metric_names", NULL, NODEI_KIND_WORD, FIELD(cassandra_metric_names), 0, 1, "false",
+     bool_words,
+     "`true` adds the names used by Prometheus' JMX exporter for Cassandra to `/metrics`."},
+    {"client_encryption_options.accepted_protocols", NULL, NODEI_KIND_SET, FIELD(client_protocols),
+     0, 0, "TLSv1.2,TLSv1.3", protocol_words, "The TLS versions that CQL clients may use."},
+    {"client_encryption_options.ca", NULL, NODEI_KIND_TEXT, TEXT_FIELD(client_ca), 0, 0, "", NULL,
+     "PEM file of the CA that signs the certificates of CQL clients."},
+    {"client_encryption_options.certificate", NULL, NODEI_KIND_TEXT, TEXT_FIELD(client_certificate),
+     0, 0, "", NULL, "PEM file of the certificate presented to CQL clients."},
+    {"client_encryption_options.enabled", NULL, NODEI_KIND_WORD, FIELD(client_encryption), 0, 1,
+     "false", bool_words, "`true` enables TLS for CQL clients."},
+    {"client_encryption_options.key", NULL, NODEI_KIND_TEXT, TEXT_FIELD(client_key), 0, 0, "", NULL,
+     "PEM file of the private key for the certificate presented to CQL clients."},
+    {"client_encryption_options.optional", NULL, NODEI_KIND_WORD, FIELD(client_encryption_optional),
+     0, 1, "false", bool_words, "`true` also accepts clients without TLS on the same port."},
+    {"client_encryption_options.require_client_auth", NULL, NODEI_KIND_WORD, FIELD(client_auth), 0,
+     1, "false", bool_words, "`true` requires mutual TLS for CQL clients."},
+    {"clock_offset_fail_threshold", NULL, NODEI_KIND_DURATION, FIELD(clock_fail_ns), 0,
+     36500ull * 86400 * SECOND, "10s", NULL,
+     "A node whose clock differs from the cluster's by more than this does not coordinate writes. "
+     "`0s` disables the check."},
+    {"clock_offset_warn_threshold", NULL, NODEI_KIND_DURATION, FIELD(clock_warn_ns), 0,
+     36500ull * 86400 * SECOND, "100ms", NULL,
+     "Clock offset above which a warning is logged. `0ms` disables the warning."},
+    {"cluster_name", NULL, NODEI_KIND_TEXT, TEXT_FIELD(cluster_name), 0, 0, "Test Cluster", NULL,
+     "Name of the cluster. Nodes with a different name are rejected. Cannot be changed later."},
+    {"cluster_secret_file", NULL, NODEI_KIND_TEXT, TEXT_FIELD(cluster_secret_file), 0, 0, "", NULL,
+     "File (mode 0600) with the secret shared by all nodes. A secret on a second line is also "
+     "accepted, for rotation."},
+    {"commitlog_salvage", NULL, NODEI_KIND_WORD, FIELD(commitlog_salvage), 0, 1, "false",
+     bool_words,
+     "Lets a standalone store open with a corrupt commit log, which fences all tables. A member of "
+     "a larger cluster always does."},
+    {"commitlog_segment_size", NULL, NODEI_KIND_SIZE, FIELD(commitlog_segment_size), 1 * MIB,
+     1 * GIB, "32MiB", NULL, "Size of each commit log segment."},
+    {"commitlog_sync", NULL, NODEI_KIND_WORD, FIELD(commitlog_sync), 0, 1, "periodic", sync_words,
+     "When the commit log is synced: `periodic`, or `batch` to sync every COMMIT before it "
+     "returns."},
+    {"commitlog_sync_period", NULL, NODEI_KIND_DURATION, FIELD(commitlog_sync_period_ns), 1 * MS,
+     3600 * SECOND, "10ms", NULL, "Interval between commit log syncs in `periodic` mode."},
+    {"commitlog_total_space", NULL, NODEI_KIND_SIZE, FIELD(commitlog_total_space), 8 * MIB, 1 * TIB,
+     "256MiB", NULL, "Commit log size above which the oldest memtables are flushed."},
+    {"compaction_throughput", NULL, NODEI_KIND_RATE, FIELD(compaction_throughput), 0, 1 * TIB,
+     "64MiB/s", NULL, "Maximum rate of compaction. `0` disables the limit."},
+    {"counter_write_request_timeout", NULL, NODEI_KIND_DURATION,
+     FIELD(counter_write_request_timeout_ns), 10 * MS, 3600 * SECOND, "5s", NULL,
+     "Timeout of counter updates."},
+    {"dc", NULL, NODEI_KIND_TEXT, TEXT_FIELD(dc), 0, 0, "datacenter1", NULL,
+     "Data centre of this node."},
+    {"dc_suffix", NULL, NODEI_KIND_TEXT, TEXT_FIELD(dc_suffix), 0, 0, "", NULL,
+     "Appended to the name of the data centre by the EC2 snitches."},
+    {"drop_keyspace_enabled", NULL, NODEI_KIND_WORD, FIELD(drop_keyspace_enabled), 0, 1, "true",
+     bool_words, "`false` makes this node reject DROP KEYSPACE."},
+    {"drop_truncate_table_enabled", NULL, NODEI_KIND_WORD, FIELD(drop_truncate_table_enabled), 0, 1,
+     "true", bool_words, "`false` makes this node reject DROP TABLE and TRUNCATE."},
+    {"ec2_metadata_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(ec2_timeout_ns), 10 * MS,
+     600 * SECOND, "5s", NULL, "Timeout of each request to the instance metadata service."},
+    {"ec2_metadata_token_ttl_seconds", NULL, NODEI_KIND_NUMBER, FIELD(ec2_token_ttl_s), 30, 21600,
+     "21600", NULL, "Lifetime of the IMDSv2 session token."},
+    {"ec2_metadata_type", NULL, NODEI_KIND_WORD, FIELD(ec2_metadata_type), 0, 1, "v2",
+     metadata_type_words,
+     "Version of the instance metadata service: `v2` uses a session token, `v1` does not."},
+    {"ec2_metadata_url", "metadata_url", NODEI_KIND_TEXT, TEXT_FIELD(ec2_metadata_url), 0, 0,
+     "http://169.254.169.254", NULL, "Base URL of the instance metadata service."},
+    {"ec2_naming_scheme", NULL, NODEI_KIND_WORD, FIELD(ec2_naming_scheme), 0, 1, "standard",
+     naming_words,
+     "`standard` names data centre and rack `us-east-1` and `us-east-1a`; `legacy` names them "
+     "`us-east` and `1a`."},
+    {"endpoint_snitch", NULL, NODEI_KIND_WORD, FIELD(snitch), 0, 7, "GossipingPropertyFileSnitch",
+     snitch_words,
+     "Source of the data centre and rack. The default uses `dc` and `rack`; the others are "
+     "`SimpleSnitch`, `Ec2Snitch` and `Ec2MultiRegionSnitch`."},
+    {"file_cache_size", NULL, NODEI_KIND_SIZE, FIELD(file_cache_size), 1 * MIB, 16 * TIB, "512MiB",
+     NULL,
+     "Size of the cache of decompressed blocks, indexes and filters; at most an eighth of the "
+     "machine's memory. Allocated only as data is read."},
+    {"hinted_handoff_enabled", NULL, NODEI_KIND_WORD, FIELD(hinted_handoff_enabled), 0, 1, "true",
+     bool_words, "Whether to store hints for replicas that are down."},
+    {"hinted_handoff_throttle", NULL, NODEI_KIND_SIZE, FIELD(hint_throttle), 1 * KIB, 1 * TIB,
+     "1MiB", NULL, "Maximum size of the hints delivered per second."},
+    {"internode_application_send_queue_capacity", NULL, NODEI_KIND_SIZE,
+     FIELD(internode_queue_size), 1 * MIB, 1 * GIB, "16MiB", NULL,
+     "Maximum size of the messages queued for one peer. Further messages are dropped and counted."},
+    {"internode_compression", NULL, NODEI_KIND_WORD, FIELD(internode_compression), 0, 2, "dc",
+     compression_words,
+     "Which internode traffic is compressed: `dc` (between data centres), `all` or `none`."},
+    {"listen_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(listen_address), 0, 0, "127.0.0.1", NULL,
+     "Address on which `storage_port` is opened. `listen=HOST:PORT` sets both."},
+    {"logging_levels", NULL, NODEI_KIND_TEXT, TEXT_FIELD(logging_levels), 0, 0, "", NULL,
+     "Log levels as `module=LEVEL,…`, for example `lsm=DEBUG,replication.gossip=TRACE`."},
+    {"max_hint_window", NULL, NODEI_KIND_DURATION, FIELD(max_hint_window_ns), 0,
+     30 * 86400 * SECOND, "3h", NULL,
+     "No new hints are stored for a node that has been down longer than this."},
+    {"max_hints_size", NULL, NODEI_KIND_SIZE, FIELD(hints_size_max), 1 * MIB, 16 * TIB, "1GiB",
+     NULL, "Maximum total size of the hints stored on this node."},
+    {"maximum_timestamp_fail_threshold", NULL, NODEI_KIND_DURATION, FIELD(ts_ahead_fail_ns), 0,
+     36500ull * 86400 * SECOND, "0ms", NULL,
+     "Rejects a write whose explicit timestamp (`USING TIMESTAMP`, `writetime`) is more than this "
+     "ahead of the clock. `0ms` disables the check."},
+    {"maximum_timestamp_warn_threshold", NULL, NODEI_KIND_DURATION, FIELD(ts_ahead_warn_ns), 0,
+     36500ull * 86400 * SECOND, "0ms", NULL,
+     "Like `maximum_timestamp_fail_threshold`, but only warns."},
+    {"memtable_heap_space", "memtable_space", NODEI_KIND_SIZE, FIELD(memtable_space), 1 * MIB,
+     1 * TIB, "64MiB", NULL,
+     "Maximum total size of all memtables. Writers wait at the limit. Alias: `memtable_space`."},
+    {"metadata_log_entries", NULL, NODEI_KIND_NUMBER, FIELD(metadata_log_entries), 16, 1000000,
+     "1000", NULL,
+     "Number of recent schema and membership changes retained for other nodes to fetch. At least "
+     "16."},
+    {"metadata_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(metadata_timeout_ns), 100 * MS,
+     3600 * SECOND, "10s", NULL, "Timeout of schema and membership changes."},
+    {"minimum_timestamp_fail_threshold", NULL, NODEI_KIND_DURATION, FIELD(ts_behind_fail_ns), 0,
+     36500ull * 86400 * SECOND, "0ms", NULL,
+     "Like `maximum_timestamp_fail_threshold`, but for timestamps behind the clock."},
+    {"minimum_timestamp_warn_threshold", NULL, NODEI_KIND_DURATION, FIELD(ts_behind_warn_ns), 0,
+     36500ull * 86400 * SECOND, "0ms", NULL,
+     "Like `minimum_timestamp_fail_threshold`, but only warns."},
+    {"native_transport_idle_timeout", NULL, NODEI_KIND_DURATION, FIELD(native_idle_timeout_ns), 0,
+     365 * 86400 * SECOND, "0ms", NULL,
+     "CQL connections that are idle longer than this are closed. `0ms` disables the timeout."},
+    {"native_transport_max_concurrent_connections", NULL, NODEI_KIND_NUMBER,
+     FIELD(native_connections_max), 0, 1000000, "0", NULL,
+     "Maximum number of CQL connections. `0` disables the limit."},
+    {"native_transport_max_concurrent_connections_per_ip", NULL, NODEI_KIND_NUMBER,
+     FIELD(native_connections_per_address_max), 0, 1000000, "0", NULL,
+     "Maximum number of CQL connections from one address. `0` disables the limit."},
+    {"native_transport_max_frame_size", NULL, NODEI_KIND_SIZE, FIELD(native_frame_size_max),
+     64 * KIB, 256 * MIB, "16MiB", NULL,
+     "Maximum size of a message from a CQL client. Larger messages are rejected."},
+    {"native_transport_max_read_data_in_flight", NULL, NODEI_KIND_SIZE, FIELD(native_read_data_max),
+     1 * MIB, 1 * TIB, "128MiB", NULL,
+     "Maximum size of the replica pages held by reads of CQL clients. At the limit, reads wait and "
+     "clients are served in turn. The defaults of this limit and of the total request and response "
+     "limits are capped at a 64th of the machine's memory."},
+    {"native_transport_max_request_data_in_flight", NULL, NODEI_KIND_SIZE,
+     FIELD(native_transport_max_request_data), 1 * MIB, 1 * TIB, "128MiB", NULL,
+     "Maximum size of the incoming messages and running requests of CQL clients. At the limit, the "
+     "node stops reading from clients, or returns Overloaded to those that asked for it."},
+    {"native_transport_max_request_data_in_flight_per_ip", NULL, NODEI_KIND_SIZE,
+     FIELD(native_request_data_per_address_max), 0, 1 * TIB, "0MiB", NULL,
+     "Limit on in-flight request data from one client address. `0MiB` means half of the total "
+     "limit. At least 128 KiB; a message larger than the limit is never accepted."},
+    {"native_transport_max_response_data_in_flight", NULL, NODEI_KIND_SIZE,
+     FIELD(native_response_data_max), 1 * MIB, 1 * TIB, "256MiB", NULL,
+     "Maximum size of the responses being built or not yet read by clients. At the limit, pages "
+     "end early, unpaged results are rejected and reading stops."},
+    {"native_transport_max_response_data_in_flight_per_ip", NULL, NODEI_KIND_SIZE,
+     FIELD(native_response_data_per_address_max), 0, 1 * TIB, "0MiB", NULL,
+     "Limit on in-flight response data for one client address. `0MiB` means half of the total "
+     "limit."},
+    {"native_transport_port", NULL, NODEI_KIND_NUMBER, FIELD(native_transport_port), 0, 65535,
+     "9042", NULL, "Port on which `ringlet node` serves CQL clients. `0` selects any free port."},
+    {"num_tokens", NULL, NODEI_KIND_NUMBER, FIELD(num_tokens), 1, RING_TOKENS_MAX, "16", NULL,
+     "Number of tokens that a node takes when it joins."},
+    {"otlp_endpoint", NULL, NODEI_KIND_TEXT, TEXT_FIELD(otlp_endpoint), 0, 0, "", NULL,
+     "URL of an OpenTelemetry collector, such as `http://127.0.0.1:4318`. It receives the spans of "
+     "requests whose custom payload has a sampled `traceparent`."},
+    {"phi_convict_threshold", NULL, NODEI_KIND_NUMBER, FIELD(phi_convict_threshold), 5, 16, "8",
+     NULL, "Suspicion level (phi) at which the failure detector marks a node as down."},
+    {"prepared_statements_cache_size", NULL, NODEI_KIND_SIZE, FIELD(prepared_statements_size),
+     64 * KIB, 1 * TIB, "10MiB", NULL,
+     "Size of the prepared statement cache. The least recently used statements are evicted first."},
+    {"rack", NULL, NODEI_KIND_TEXT, TEXT_FIELD(rack), 0, 0, "rack1", NULL, "Rack of this node."},
+    {"range_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(range_request_timeout_ns), 10 * MS,
+     3600 * SECOND, "10s", NULL, "Timeout of each page of a range read."},
+    {"read_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(read_request_timeout_ns), 10 * MS,
+     3600 * SECOND, "5s", NULL, "Timeout of partition reads."},
+    {"repair_interval", NULL, NODEI_KIND_DURATION, FIELD(repair_interval_ns), 0,
+     3650 * 86400 * SECOND, "3d", NULL,
+     "How often auto repair compares each member's primary ranges with their other replicas. `0` "
+     "disables it; tombstones are then not purged where there are several replicas."},
+    {"repair_throughput", NULL, NODEI_KIND_RATE, FIELD(repair_throughput), 0, 1 * TIB, "16MiB/s",
+     NULL, "Maximum rate at which auto repair compares data. `0` disables the limit."},
+    {"replace", NULL, NODEI_KIND_TEXT, TEXT_FIELD(replace), 0, 0, "", NULL,
+     "Dead member that this joining node replaces: HOST, HOST:PORT or a host id."},
+    {"roles_validity", "credentials_validity", NODEI_KIND_DURATION, FIELD(roles_validity_ns), 0,
+     3600 * SECOND, "2s", NULL,
+     "How long roles and passwords are cached before they are read again."},
+    {"rpc_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(rpc_address), 0, 0, "", NULL,
+     "Address on which `native_transport_port` is opened for CQL clients. `cql=HOST:PORT` sets "
+     "both. Defaults to `listen_address` if that is a loopback address, otherwise to `127.0.0.1`."},
+    {"scrubber_interval", NULL, NODEI_KIND_DURATION, FIELD(scrubber_interval_ns), 0,
+     3650 * 86400 * SECOND, "1h", NULL,
+     "How often a node starts to check all its files in the background. `0` disables the "
+     "scrubber."},
+    {"scrubber_throughput", NULL, NODEI_KIND_RATE, FIELD(scrubber_throughput), 1 * KIB, 1 * TIB,
+     "4MiB/s", NULL, "Maximum rate at which the background scrubber reads."},
+    {"seed_provider.class_name", NULL, NODEI_KIND_TEXT, TEXT_FIELD(seed_provider), 0, 0,
+     "SimpleSeedProvider", seed_provider_words,
+     "Seed provider, written in YAML as in cassandra.yaml. No other provider is supported."},
+    {"seeds", "seed_provider.parameters.seeds", NODEI_KIND_TEXT, TEXT_FIELD(seeds), 0, 0, "", NULL,
+     "Nodes to contact to discover the cluster, as HOST:PORT,… Alias: "
+     "`seed_provider.parameters.seeds`."},
+    {"server_encryption_options.accepted_protocols", NULL, NODEI_KIND_SET,
+     FIELD(internode_protocols), 0, 0, "TLSv1.2,TLSv1.3", protocol_words,
+     "The TLS versions on the storage port and on connections to other nodes."},
+    {"server_encryption_options.ca", NULL, NODEI_KIND_TEXT, TEXT_FIELD(internode_ca), 0, 0, "",
+     NULL, "PEM file of the CA that signs the nodes' certificates."},
+    {"server_encryption_options.certificate", NULL, NODEI_KIND_TEXT,
+     TEXT_FIELD(internode_certificate), 0, 0, "", NULL, "PEM file of this node's certificate."},
+    {"server_encryption_options.internode_encryption", NULL, NODEI_KIND_WORD,
+     FIELD(internode_encryption), 0, 1, "none", encryption_words,
+     "`all` enables TLS between nodes."},
+    {"server_encryption_options.key", NULL, NODEI_KIND_TEXT, TEXT_FIELD(internode_key), 0, 0, "",
+     NULL, "PEM file of this node's private key."},
+    {"server_encryption_options.require_client_auth", NULL, NODEI_KIND_WORD,
+     FIELD(internode_client_auth), 0, 1, "false", bool_words,
+     "`true` requires mutual TLS on the storage port."},
+    {"start_native_transport", NULL, NODEI_KIND_WORD, FIELD(start_native_transport), 0, 1, "true",
+     bool_words, "Whether `ringlet node` serves CQL clients."},
+    {"storage_port", NULL, NODEI_KIND_NUMBER, FIELD(storage_port), 1, 65535, "7000", NULL,
+     "HTTP port used by other nodes, SQL connections and the `ringlet` program."},
+    {"stream_throughput_outbound", NULL, NODEI_KIND_RATE, FIELD(stream_throughput), 0, 1 * TIB,
+     "24MiB/s", NULL,
+     "Maximum rate of streaming to members that take over ranges. `0` disables the limit. `ringlet "
+     "setstreamthroughput` changes it at run time."},
+    {"transaction_size_max", NULL, NODEI_KIND_SIZE, FIELD(transaction_size_max), 64 * KIB, 1 * GIB,
+     "64MiB", NULL, "Maximum size of the writes of one transaction."},
+    {"unlogged_batch_across_partitions_warn_threshold", NULL, NODEI_KIND_NUMBER,
+     FIELD(unlogged_batch_partitions_warn), 0, UINT32_MAX, "10", NULL,
+     "Number of partitions in an unlogged batch above which the client receives a warning."},
+    {"write_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(write_request_timeout_ns), 10 * MS,
+     3600 * SECOND, "10s", NULL, "Timeout of writes."},
+};
+const size_t nodei_option_count = BASE_COUNT(nodei_options);
+
+/* An option is unsafe unless it is listed here. List one only if a standalone store uses it and no
+ * value up to the limit can make the process listen, connect, use another path or exhaust the
+ * machine. docs/operations.md, "Untrusted data directories", repeats this list. */
+const struct nodei_safe_option nodei_safe_options[] = {
+    {"batch_size_fail_threshold", 0},
+    {"batch_size_warn_threshold", 0},
+    {"cluster_name", 0},
+    {"commitlog_segment_size", 128 * MIB},
+    {"commitlog_sync", 0},
+    {"commitlog_sync_period", 0},
+    {"commitlog_total_space", 8 * GIB},
+    {"compaction_throughput", 0},
+    {"dc", 0},
+    {"drop_keyspace_enabled", 0},
+    {"drop_truncate_table_enabled", 0},
+    {"file_cache_size", 1 * GIB},
+    {"maximum_timestamp_fail_threshold", 0},
+    {"maximum_timestamp_warn_threshold", 0},
+    {"memtable_heap_space", 1 * GIB},
+    {"minimum_timestamp_fail_threshold", 0},
+    {"minimum_timestamp_warn_threshold", 0},
+    {"rack", 0},
+    {"range_request_timeout", 60 * SECOND},
+    {"read_request_timeout", 60 * SECOND},
+    {"transaction_size_max", 0},
+    {"unlogged_batch_across_partitions_warn_threshold", 0},
+    {"write_request_timeout", 60 * SECOND},
+};
+const size_t nodei_safe_option_count = BASE_COUNT(nodei_safe_options);

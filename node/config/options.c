@@ -1,0 +1,395 @@
+/* Parses, prints and compares the options described in option_table.c. Values have units ("64MiB",
+ * "10ms", "64MiB/s"), as in Cassandra since 4.1. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/redact/redact.h"
+#include "base/schema/guardrails.h"
+#include "net/net.h"
+#include "node/config/option.h"
+#include "node/config/settings.h"
+
+/* Fields. */
+
+static uint64_t number_of(const struct nodei_settings *settings, const struct nodei_option *o)
+{
+    uint64_t n;
+    memcpy(&n, (const char *)settings + o->offset, sizeof n);
+    return n;
+}
+
+static void number_put(struct nodei_settings *settings, const struct nodei_option *o, uint64_t n)
+{
+    memcpy((char *)settings + o->offset, &n, sizeof n);
+}
+
+/* Units. */
+
+struct unit {
+    const char *name;
+    uint64_t factor;
+};
+static const struct unit size_units[] = {{"TiB", TIB}, {"GiB", GIB}, {"MiB", MIB},
+                                         {"KiB", KIB}, {"B", 1},     {NULL, 0}};
+static const struct unit duration_units[] = {
+    {"d", 86400 * SECOND},
+    {"h", 3600 * SECOND},
+    {"m", 60 * SECOND},
+    {"s", SECOND},
+    {"ms", MS},
+    {"us", 1000},
+    {"ns", 1},
+    {NULL, 0},
+};
+
+/* Parses an integer followed by a unit and `suffix` (such as "/s"). Returns false if the text is
+ * malformed or the value overflows. */
+static bool parse_units(const char *text, const struct unit *units, const char *suffix,
+                        uint64_t *out)
+{
+    uint64_t n = 0;
+    const char *at = text;
+    for (; *at >= '0' && *at <= '9'; at++)
+        if (__builtin_mul_overflow(n, 10u, &n) ||
+            __builtin_add_overflow(n, (uint64_t)(*at - '0'), &n))
+            return false;
+    if (at == text)
+        return false;
+    if (n == 0 && *at == 0) {
+        *out = 0; /* zero needs no unit; the caller checks the range */
+        return true;
+    }
+    while (*at == ' ')
+        at++;
+    for (; units->name; units++) {
+        size_t len = strlen(units->name);
+        if (strncasecmp(at, units->name, len) == 0 && strcmp(at + len, suffix) == 0)
+            return !__builtin_mul_overflow(n, units->factor, out);
+    }
+    return false;
+}
+
+bool nodei_parse_size(const char *text, uint64_t *bytes)
+{
+    return parse_units(text, size_units, "", bytes);
+}
+
+/* Prints `n` in the largest unit that represents it exactly. */
+static void print_units(uint64_t n, const struct unit *units, const char *suffix, char *text,
+                        size_t size)
+{
+    const struct unit *best = units;
+    while (best[1].name && (n == 0 ? strcmp(best->name, "MiB") != 0 && strcmp(best->name, "ms") != 0
+                                   : n % best->factor != 0))
+        best++;
+    snprintf(text, size, "%" PRIu64 "%s%s", n / best->factor, best->name, suffix);
+}
+
+static void print_number(const struct nodei_option *o, uint64_t n, char *text, size_t size)
+{
+    switch (o->kind) {
+    case NODEI_KIND_SIZE:
+        print_units(n, size_units, "", text, size);
+        break;
+    case NODEI_KIND_RATE:
+        print_units(n, size_units, "/s", text, size);
+        break;
+    case NODEI_KIND_DURATION:
+        print_units(n, duration_units, "", text, size);
+        break;
+    case NODEI_KIND_WORD:
+        snprintf(text, size, "%s", o->words[n]);
+        break;
+    case NODEI_KIND_SET:
+        text[0] = 0;
+        for (size_t i = 0; o->words[i]; i++) {
+            const size_t len = strlen(text);
+            if (n >> i & 1)
+                snprintf(text + len, size - len, "%s%s", len ? "," : "", o->words[i]);
+        }
+        break;
+    case NODEI_KIND_NUMBER:
+    case NODEI_KIND_TEXT:
+        snprintf(text, size, "%" PRIu64, n);
+        break;
+    }
+}
+
+void nodei_option_print(const struct nodei_settings *settings, const struct nodei_option *o,
+                        char *text, size_t size)
+{
+    if (o->kind == NODEI_KIND_TEXT)
+        base_redact_url((const char *)settings + o->offset, text, size);
+    else
+        print_number(o, number_of(settings, o), text, size);
+}
+
+/* Setting. */
+
+static int set_text(struct nodei_settings *settings, const struct nodei_option *o,
+                    const char *value, struct base_err *err)
+{
+    size_t len = strlen(value);
+    if (len == 0 && o->value[0]) /* only options with an empty default may be empty */
+        return base_err_set(err, BASE_E_CONFIG, "%s is empty", o->name);
+    if (o->words && strcmp(value, o->words[0]) != 0 && strcmp(value, o->words[1]) != 0)
+        return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is none of: %s, %s", o->name, value,
+                            o->words[0], o->words[1]);
+    if (len >= o->size)
+        return base_err_set(err, BASE_E_CONFIG, "%s is longer than %zu bytes", o->name,
+                            o->size - 1);
+    memcpy((char *)settings + o->offset, value, len + 1);
+    return BASE_OK;
+}
+
+static int find_word(const struct nodei_option *o, struct base_slice word, uint64_t *index,
+                     struct base_err *err)
+{
+    char all[384] = "";
+    for (*index = 0; o->words[*index]; ++*index) {
+        if (base_slice_equal_nocase(word, base_slice_str(o->words[*index])))
+            return BASE_OK;
+        size_t at = strlen(all);
+        snprintf(all + at, sizeof all - at, "%s%s", at ? ", " : "", o->words[*index]);
+    }
+    return base_err_set(err, BASE_E_CONFIG, "%s: \"%.*s\" is none of: %s", o->name,
+                        BASE_SLICE_ARG(word), all);
+}
+
+static int set_word(struct nodei_settings *settings, const struct nodei_option *o,
+                    const char *value, struct base_err *err)
+{
+    uint64_t index;
+    int rc = find_word(o, base_slice_str(value), &index, err);
+    if (rc == BASE_OK)
+        number_put(settings, o, index);
+    return rc;
+}
+
+/* Accepts "a,b" and "[a, b]". An empty list is an error. */
+static int set_words(struct nodei_settings *settings, const struct nodei_option *o,
+                     const char *value, struct base_err *err)
+{
+    static const char separators[] = "[], ";
+    uint64_t mask = 0, index;
+    value += strspn(value, separators);
+    do {
+        const struct base_slice word = base_slice(value, strcspn(value, separators));
+        int rc = find_word(o, word, &index, err);
+        if (rc != BASE_OK)
+            return rc;
+        mask |= UINT64_C(1) << index;
+        value += word.len + strspn(value + word.len, separators);
+    } while (*value);
+    number_put(settings, o, mask);
+    return BASE_OK;
+}
+
+static int set_number(struct nodei_settings *settings, const struct nodei_option *o,
+                      const char *value, struct base_err *err)
+{
+    static const struct unit none[] = {{"", 1}, {NULL, 0}};
+    static const char *const shapes[] = {
+        [NODEI_KIND_NUMBER] = "a whole number",
+        [NODEI_KIND_SIZE] = "a whole number with B, KiB, MiB, GiB or TiB, like 64MiB",
+        [NODEI_KIND_RATE] = "a whole number with KiB/s, MiB/s or GiB/s, like 64MiB/s (0: no limit)",
+        [NODEI_KIND_DURATION] = "a whole number with us, ms, s, m, h or d, like 10ms",
+    };
+    const struct unit *units = o->kind == NODEI_KIND_NUMBER     ? none
+                               : o->kind == NODEI_KIND_DURATION ? duration_units
+                                                                : size_units;
+    uint64_t n;
+    if (o->kind == NODEI_KIND_NUMBER && o->min == 0 && strcmp(value, "-1") == 0)
+        value = "0"; /* Cassandra's "no limit" */
+    if (!parse_units(value, units, o->kind == NODEI_KIND_RATE ? "/s" : "", &n))
+        return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is not %s", o->name, value,
+                            shapes[o->kind]);
+    if (n < o->min || n > o->max) {
+        char min[32], max[32];
+        print_number(o, o->min, min, sizeof min);
+        print_number(o, o->max, max, sizeof max);
+        return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is out of range: from %s to %s",
+                            o->name, value, min, max);
+    }
+    number_put(settings, o, n);
+    return BASE_OK;
+}
+
+static int report_unknown_option(const char *name, struct base_err *err)
+{
+    struct base_nearest nearest = base_nearest_to(base_slice_str(name));
+    for (size_t i = 0; i < nodei_option_count; i++) {
+        base_nearest_offer(&nearest, base_slice_str(nodei_options[i].name));
+        if (nodei_options[i].alias)
+            base_nearest_offer(&nearest, base_slice_str(nodei_options[i].alias));
+    }
+    return base_err_set(err, BASE_E_CONFIG, "there is no option \"%s\"%s%.*s", name,
+                        nearest.found.len ? "; the nearest is " : "",
+                        BASE_SLICE_ARG(nearest.found));
+}
+
+/* Sets listen_address and storage_port from HOST:PORT, and makes the node a cluster member. Port 0
+ * selects any free port. */
+static int set_listen(struct nodei_settings *settings, const char *value, struct base_err *err)
+{
+    uint16_t port = (uint16_t)settings->storage_port;
+    char host[64];
+    int rc = net_address_parse(value, host, &port, err);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, BASE_E_CONFIG, "listen");
+    memcpy(settings->listen_address, host, sizeof settings->listen_address);
+    settings->storage_port = port;
+    settings->listens = true;
+    return BASE_OK;
+}
+
+/* Sets rpc_address and native_transport_port from HOST:PORT. Port 0 selects any free port. */
+static int set_cql(struct nodei_settings *settings, const char *value, struct base_err *err)
+{
+    uint16_t port = (uint16_t)settings->native_transport_port;
+    char host[64];
+    int rc = net_address_parse(value, host, &port, err);
+    if (rc != BASE_OK)
+        return base_err_wrap(err, BASE_E_CONFIG, "cql");
+    memcpy(settings->rpc_address, host, sizeof settings->rpc_address);
+    settings->native_transport_port = port;
+    settings->serves_cql = true;
+    return BASE_OK;
+}
+
+bool nodei_option_is(const struct nodei_option *o, const char *name)
+{
+    return strcmp(name, o->name) == 0 || (o->alias && strcmp(name, o->alias) == 0);
+}
+
+static const struct nodei_option *find(const char *name)
+{
+    size_t i = 0;
+    while (i < nodei_option_count && !nodei_option_is(&nodei_options[i], name))
+        i++;
+    return i < nodei_option_count ? &nodei_options[i] : NULL;
+}
+
+int nodei_settings_check_name(const char *name, struct base_err *err)
+{
+    return find(name) ? BASE_OK : report_unknown_option(name, err);
+}
+
+bool nodei_settings_takes_list(const char *name)
+{
+    const struct nodei_option *o = find(name);
+    return o && o->kind == NODEI_KIND_SET;
+}
+
+unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings)
+{
+    return (settings->drop_keyspace_enabled ? 0u : BASE_FORBID_DROP_KEYSPACE) |
+           (settings->drop_truncate_table_enabled ? 0u : BASE_FORBID_DROP_TRUNCATE_TABLE);
+}
+
+int nodei_settings_set(struct nodei_settings *settings, const char *name, const char *value,
+                       struct base_err *err)
+{
+    BASE_ASSERT(name && value);
+    if (strcmp(name, "cql") == 0)
+        return set_cql(settings, value, err);
+    if (strcmp(name, "listen") == 0)
+        return set_listen(settings, value, err);
+    const struct nodei_option *o = find(name);
+    if (!o)
+        return report_unknown_option(name, err);
+    int rc = o->kind == NODEI_KIND_TEXT   ? set_text(settings, o, value, err)
+             : o->kind == NODEI_KIND_WORD ? set_word(settings, o, value, err)
+             : o->kind == NODEI_KIND_SET  ? set_words(settings, o, value, err)
+                                          : set_number(settings, o, value, err);
+    if (rc == BASE_OK && strcmp(o->name, "seeds") == 0)
+        settings->listens = value[0] != 0;
+    return rc;
+}
+
+/* Returns true if an untrusted ringlet.yaml may give the option its current value. `o` is NULL for
+ * the shorthands `listen` and `cql`. */
+static bool is_safe(const struct nodei_settings *settings, const struct nodei_option *o)
+{
+    for (size_t i = 0; o && i < nodei_safe_option_count; i++) {
+        const struct nodei_safe_option *safe = &nodei_safe_options[i];
+        if (strcmp(safe->name, o->name) == 0)
+            return !safe->max || number_of(settings, o) <= safe->max;
+    }
+    return false;
+}
+
+int nodei_settings_set_untrusted(struct nodei_settings *settings, const char *name,
+                                 const char *value, struct base_err *err)
+{
+    struct nodei_settings changed = *settings;
+    int rc = nodei_settings_set(&changed, name, value, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (is_safe(&changed, find(name)))
+        *settings = changed;
+    else if (!settings->withheld[0])
+        snprintf(settings->withheld, sizeof settings->withheld, "%s", name);
+    return BASE_OK;
+}
+
+void nodei_settings_init(struct nodei_settings *settings)
+{
+    memset(settings, 0, sizeof *settings);
+    for (size_t i = 0; i < nodei_option_count; i++) {
+        int rc = nodei_settings_set(settings, nodei_options[i].name, nodei_options[i].value, NULL);
+        BASE_ASSERT(rc == BASE_OK); /* the table's defaults are valid */
+    }
+    /* Cassandra's file_cache_size is the smaller of 512 MiB and a fraction of its heap. An embedded
+     * library has no heap of its own, so an eighth of the machine's memory is used instead. The
+     * cache allocates memory only as data is read. */
+    long pages = sysconf(_SC_PHYS_PAGES), page_size = sysconf(_SC_PAGESIZE);
+    uint64_t eighth =
+        pages > 0 && page_size > 0 ? (uint64_t)pages * (uint64_t)page_size / 8 : 64 * MIB;
+    if (settings->file_cache_size > eighth)
+        settings->file_cache_size = eighth > 8 * MIB ? eighth / MIB * MIB : 8 * MIB;
+    /* On small machines, also scale down the memory that clients can make the node hold. */
+    uint64_t part = eighth / 8 > 8 * MIB ? eighth / 8 / MIB * MIB : 8 * MIB;
+    uint64_t *const held[] = {&settings->native_read_data_max, &settings->native_response_data_max,
+                              &settings->native_transport_max_request_data};
+    for (size_t i = 0; i < BASE_COUNT(held); i++)
+        if (*held[i] > part)
+            *held[i] = part;
+}
+
+void nodei_settings_finish(struct nodei_settings *settings)
+{
+    const char *listen = settings->listen_address;
+    if (!settings->rpc_address[0])
+        snprintf(settings->rpc_address, sizeof settings->rpc_address, "%s",
+                 net_address_is_loopback(listen) ? listen : "127.0.0.1");
+}
+
+int nodei_settings_check_equal(const struct nodei_settings *open,
+                               const struct nodei_settings *wanted, struct base_err *err)
+{
+    for (size_t i = 0; i < nodei_option_count; i++) {
+        char a[NODEI_OPTION_TEXT], b[NODEI_OPTION_TEXT];
+        nodei_option_print(open, &nodei_options[i], a, sizeof a);
+        nodei_option_print(wanted, &nodei_options[i], b, sizeof b);
+        if (strcmp(a, b) != 0)
+            return base_err_set(err, BASE_E_CONFIG,
+                                "it is open already in this process with %s = %s, not %s",
+                                nodei_options[i].name, a, b);
+    }
+    return BASE_OK;
+}
+
+int nodei_settings_each(const struct nodei_settings *settings,
+                        int (*each)(void *, const char *, const char *), void *ctx)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; i < nodei_option_count && rc == BASE_OK; i++) {
+        char value[NODEI_OPTION_TEXT];
+        nodei_option_print(settings, &nodei_options[i], value, sizeof value);
+        rc = each(ctx, nodei_options[i].name, value);
+    }
+    return rc;
+}

@@ -1,0 +1,123 @@
+/* Resolves a node's configuration from the defaults, the directory's ringlet.yaml, the daemon's
+ * configuration file and the caller's options, and tracks the source of each value. */
+#include <stdio.h>
+
+#include "node/client.h"
+#include "node/config/option.h"
+#include "node/config/settings.h"
+#include "node/config/snitch.h"
+
+/* In a cluster a COMMIT is one logged batch, which is stored whole in the batchlog of two more
+ * nodes. */
+#define CLUSTER_TRANSACTION_MAX (16u << 20)
+
+/* `of` holds the source that last changed each option, indexed like nodei_options. `before` holds
+ * the values after the previous source. */
+struct nodei_sources {
+    struct nodei_settings before;
+    const char *of[NODEI_OPTIONS_MAX];
+};
+
+static void note_source(struct nodei_sources *sources, const struct nodei_settings *now,
+                        const char *source)
+{
+    for (size_t i = 0; i < nodei_option_count; i++) {
+        char before[NODEI_OPTION_TEXT], after[NODEI_OPTION_TEXT];
+        nodei_option_print(&sources->before, &nodei_options[i], before, sizeof before);
+        nodei_option_print(now, &nodei_options[i], after, sizeof after);
+        if (!sources->of[i] || strcmp(before, after) != 0)
+            sources->of[i] = source;
+    }
+    sources->before = *now;
+}
+
+/* A client has no configuration file. Its credentials become the corresponding options. */
+static int resolve_client(const struct node_config *config, struct nodei_settings *settings,
+                          struct base_err *err)
+{
+    const struct node_option credentials[] = {
+        {"cluster_secret_file", config->credentials.secret_file},
+        {"server_encryption_options.ca", config->credentials.ca},
+        {"server_encryption_options.certificate", config->credentials.certificate},
+        {"server_encryption_options.key", config->credentials.key},
+    };
+    int rc = BASE_OK;
+    settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
+    settings->internode_encryption = config->location->tls;
+    for (size_t i = 0; i < BASE_COUNT(credentials) && rc == BASE_OK; i++)
+        if (credentials[i].value)
+            rc = nodei_settings_set(settings, credentials[i].name, credentials[i].value, err);
+    for (size_t i = 0; i < config->option_count && rc == BASE_OK; i++)
+        rc = nodei_settings_set(settings, config->options[i].name, config->options[i].value, err);
+    return rc;
+}
+
+/* Later sources override earlier ones: defaults, the directory's ringlet.yaml,
+ * cassandra-rackdc.properties, the daemon's configuration file, the caller's options. */
+int nodei_settings_resolve(const struct node_config *config, const struct nodei_daemon *daemon,
+                           struct nodei_settings *settings, struct base_buf *given,
+                           struct nodei_sources *sources, struct base_err *err)
+{
+    nodei_settings_init(settings);
+    if (config->location)
+        return resolve_client(config, settings, err);
+    if (sources)
+        note_source(sources, settings, "default");
+    int rc = nodei_settings_load_directory(settings, config->dir, config->untrusted, err);
+    if (sources)
+        note_source(sources, settings, "ringlet.yaml");
+    if (rc == BASE_OK && daemon && daemon->config_file)
+        rc = nodei_snitch_load_properties(settings, daemon->config_file, err);
+    if (sources)
+        note_source(sources, settings, "cassandra-rackdc.properties");
+    if (rc == BASE_OK && daemon && daemon->config_file)
+        rc = nodei_settings_load(settings, daemon->config_file, err);
+    if (sources && daemon && daemon->config_file)
+        note_source(sources, settings, daemon->config_file);
+    for (size_t i = 0; i < config->option_count && rc == BASE_OK; i++) {
+        const struct node_option *option = &config->options[i];
+        rc = nodei_settings_set(settings, option->name, option->value, err);
+        if (rc == BASE_OK && (base_buf_printf(given, "%s=%s", option->name, option->value) ||
+                              base_buf_put_u8(given, 0)))
+            rc = base_err_no_memory(err, "options");
+    }
+    if (rc == BASE_OK && daemon && daemon->listen)
+        rc = nodei_settings_set(settings, "listen", daemon->listen, err);
+    if (sources)
+        note_source(sources, settings, "command line");
+    settings->listens = settings->listens || daemon;
+    if (settings->listens && settings->transaction_size_max > CLUSTER_TRANSACTION_MAX)
+        settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
+    nodei_settings_finish(settings);
+    if (sources)
+        note_source(sources, settings, "follows from others");
+    return rc;
+}
+
+int node_config_list_options(const struct node_daemon_config *config, const char *only,
+                             int (*each)(void *ctx, const struct node_option_info *option),
+                             void *ctx, struct base_err *err)
+{
+    struct nodei_daemon daemon = {.config_file = config->config_file, .listen = config->listen};
+    struct nodei_sources *sources = calloc(1, sizeof *sources);
+    struct nodei_settings *settings = malloc(sizeof *settings);
+    struct base_buf given;
+    base_buf_init(&given, SIZE_MAX);
+    int rc = sources && settings ? BASE_OK : base_err_no_memory(err, "configuration");
+    if (rc == BASE_OK && only)
+        rc = nodei_settings_check_name(only, err);
+    if (rc == BASE_OK)
+        rc = nodei_settings_resolve(&config->node, &daemon, settings, &given, sources, err);
+    for (size_t i = 0; rc == BASE_OK && i < nodei_option_count; i++) {
+        const struct nodei_option *o = &nodei_options[i];
+        char value[NODEI_OPTION_TEXT];
+        nodei_option_print(settings, o, value, sizeof value);
+        if (!only || nodei_option_is(o, only))
+            rc = each(
+                ctx, &(struct node_option_info){o->name, value, o->value, sources->of[i], o->what});
+    }
+    base_buf_fini(&given);
+    free(settings);
+    free(sources);
+    return rc;
+}

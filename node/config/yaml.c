@@ -1,0 +1,221 @@
+/* Parser of configuration files, built on libyaml's event API. A file is one YAML mapping from
+ * option names to values. Nested options, such as cassandra.yaml's server_encryption_options and
+ * seed_provider, are flattened to dotted names. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+#include <yaml.h>
+
+#include "node/config/settings.h"
+#include "node/os/os.h"
+
+enum { DEPTH_MAX = 8 };
+
+struct file {
+    yaml_parser_t parser;
+    yaml_event_t event;
+    bool has_event;
+    const char *path;
+    /* nodei_settings_set or nodei_settings_set_untrusted */
+    int (*set)(struct nodei_settings *settings, const char *name, const char *value,
+               struct base_err *err);
+};
+
+static int fail(const struct file *f, struct base_err *err, const char *what)
+{
+    return base_err_set(err, BASE_E_CONFIG, "%s line %zu: %s", f->path,
+                        f->event.start_mark.line + 1, what);
+}
+
+static int next(struct file *f, struct base_err *err)
+{
+    if (f->has_event)
+        yaml_event_delete(&f->event);
+    f->has_event = false;
+    if (!yaml_parser_parse(&f->parser, &f->event))
+        return base_err_set(err, BASE_E_CONFIG, "%s line %zu: %s", f->path,
+                            f->parser.problem_mark.line + 1,
+                            f->parser.problem ? f->parser.problem : "cannot be read");
+    f->has_event = true;
+    return BASE_OK;
+}
+
+static const char *scalar(const struct file *f)
+{
+    const char *text = (const char *)f->event.data.scalar.value;
+    return strlen(text) == f->event.data.scalar.length ? text : NULL; /* reject embedded NULs */
+}
+
+/* Returns true for a YAML null, as in "name:" or "name: null", which leaves the option
+ * unchanged. */
+static bool is_null(const struct file *f)
+{
+    const char *text = scalar(f);
+    return f->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE && text &&
+           (!text[0] || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
+}
+
+static int read_scalar(struct file *f, struct nodei_settings *settings, const char *name,
+                       struct base_err *err)
+{
+    size_t line = f->event.start_mark.line + 1;
+    int rc;
+    if (!scalar(f))
+        return fail(f, err, "a value holds a NUL");
+    if (nodei_is_unimplemented_option(name))
+        rc = nodei_check_unimplemented_option(settings, name, is_null(f) ? "" : scalar(f), err);
+    else
+        rc = is_null(f) ? nodei_settings_check_name(name, err)
+                        : f->set(settings, name, scalar(f), err);
+    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
+}
+
+/* Reads the sequence of an option that takes a list. */
+static int read_list(struct file *f, struct nodei_settings *settings, const char *name,
+                     struct base_err *err)
+{
+    const size_t line = f->event.start_mark.line + 1;
+    char list[256] = "";
+    int rc;
+    while ((rc = next(f, err)) == BASE_OK && f->event.type != YAML_SEQUENCE_END_EVENT) {
+        const size_t len = strlen(list);
+        if (f->event.type != YAML_SCALAR_EVENT || !scalar(f) ||
+            snprintf(list + len, sizeof list - len, "%s,", scalar(f)) >= (int)(sizeof list - len))
+            return fail(f, err, "expected a short list of plain values");
+    }
+    if (rc != BASE_OK)
+        return rc;
+    rc = f->set(settings, name, list, err);
+    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s line %zu", f->path, line);
+}
+
+static int read_mapping(struct file *f, struct nodei_settings *settings, const char *prefix,
+                        int depth, struct base_err *err);
+
+/* Reads the value of an option, starting at the current event. Nested values are flattened:
+ * "server_encryption_options: {ca: X}" sets server_encryption_options.ca, and the items of a list
+ * take the name of their parent, as in seed_provider. */
+static int read_value(struct file *f, struct nodei_settings *settings, const char *name, int depth,
+                      struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (depth > DEPTH_MAX)
+        return fail(f, err, "too deep");
+    const bool is_unimplemented = nodei_is_unimplemented_option(name);
+    switch (f->event.type) {
+    case YAML_SCALAR_EVENT:
+        return read_scalar(f, settings, name, err);
+    case YAML_MAPPING_START_EVENT:
+        return read_mapping(f, settings, name, depth + 1, err);
+    case YAML_SEQUENCE_START_EVENT:
+        if (nodei_settings_takes_list(name))
+            return read_list(f, settings, name, err);
+        for (;;) {
+            rc = next(f, err);
+            if (rc != BASE_OK || f->event.type == YAML_SEQUENCE_END_EVENT)
+                return rc;
+            if (f->event.type == YAML_SCALAR_EVENT && !is_unimplemented) {
+                char text[256];
+                snprintf(text, sizeof text, "option \"%s\" takes one plain value", name);
+                return fail(f, err, text);
+            }
+            rc = read_value(f, settings, name, depth + 1, err);
+            if (rc != BASE_OK)
+                return rc;
+        }
+    default: /* an alias */
+        return is_unimplemented ? nodei_check_unimplemented_option(settings, name, NULL, err)
+                                : fail(f, err, "expected a plain value");
+    }
+}
+
+/* Reads key-value pairs up to the end of the mapping. `prefix` is empty at the top level. */
+static int read_mapping(struct file *f, struct nodei_settings *settings, const char *prefix,
+                        int depth, struct base_err *err)
+{
+    for (;;) {
+        char name[192];
+        int rc = next(f, err);
+        if (rc != BASE_OK || f->event.type == YAML_MAPPING_END_EVENT)
+            return rc;
+        if (f->event.type != YAML_SCALAR_EVENT || !scalar(f))
+            return fail(f, err, "expected the name of an option");
+        snprintf(name, sizeof name, "%s%s%s", prefix, prefix[0] ? "." : "", scalar(f));
+        rc = next(f, err);
+        if (rc == BASE_OK)
+            rc = read_value(f, settings, name, depth, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+}
+
+static int read_document(struct file *f, struct nodei_settings *settings, struct base_err *err)
+{
+    int rc = next(f, err); /* stream start */
+    if (rc == BASE_OK)
+        rc = next(f, err);
+    if (rc != BASE_OK || f->event.type == YAML_STREAM_END_EVENT) /* only comments */
+        return rc;
+    rc = next(f, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (f->event.type == YAML_SCALAR_EVENT && f->event.data.scalar.length == 0) /* only "---" */
+        return BASE_OK;
+    if (f->event.type != YAML_MAPPING_START_EVENT)
+        return fail(f, err, "expected lines of the form \"option: value\"");
+    return read_mapping(f, settings, "", 0, err);
+}
+
+/* Applies the file's options, or none of them if there is an error. Closes `in`. */
+static int read_file(FILE *in, const char *path, bool untrusted, struct nodei_settings *settings,
+                     struct base_err *err)
+{
+    struct file f = {.path = path,
+                     .set = untrusted ? nodei_settings_set_untrusted : nodei_settings_set};
+    int rc;
+    if (!yaml_parser_initialize(&f.parser)) {
+        rc = base_err_set(err, BASE_E_NOMEM, "read %s: out of memory", path);
+    } else {
+        struct nodei_settings read = *settings;
+        yaml_parser_set_input_file(&f.parser, in);
+        rc = read_document(&f, &read, err);
+        if (rc == BASE_OK)
+            *settings = read;
+        if (f.has_event)
+            yaml_event_delete(&f.event);
+        yaml_parser_delete(&f.parser);
+    }
+    fclose(in);
+    return rc;
+}
+
+int nodei_settings_load(struct nodei_settings *settings, const char *path, struct base_err *err)
+{
+    FILE *in = fopen(path, "re");
+    return in ? read_file(in, path, false, settings, err) : base_err_errno(err, "read", path);
+}
+
+int nodei_settings_load_directory(struct nodei_settings *settings, const char *dir, bool untrusted,
+                                  struct base_err *err)
+{
+    char real_dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX];
+    int fd = -1;
+    int rc = nodei_resolve_path(dir, !untrusted, real_dir, err);
+    if (rc == BASE_OK &&
+        snprintf(path, sizeof path, "%s/ringlet.yaml", real_dir) >= (int)sizeof path)
+        return base_err_set(err, BASE_E_LIMIT, "data directory %s: the path is too long", dir);
+    if (rc == BASE_OK)
+        rc = nodei_open_file(path, O_RDONLY, &fd, err);
+    if (rc == BASE_E_NOTFOUND) {
+        base_err_clear(err);
+        return BASE_OK;
+    }
+    if (rc != BASE_OK)
+        return rc;
+    FILE *in = fdopen(fd, "r");
+    if (in)
+        return read_file(in, path, untrusted, settings, err);
+    rc = base_err_errno(err, "read", path);
+    close(fd);
+    return rc;
+}

@@ -1,0 +1,64 @@
+/* NODEI_ASK_AVAILABLE: an attached process asks the owner whether enough replicas are alive for a
+ * write that it is about to buffer (node/session/write_checks.h). */
+#include "base/consistency.h"
+#include "node/client.h"
+#include "node/ipc/ipc_private.h"
+#include "node/session/session.h"
+
+enum { TOKEN_LEN = 8 }; /* a partition key begins with its token */
+
+int nodei_handle_available(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
+                           struct base_err *err)
+{
+    uint8_t consistency, all_partitions;
+    struct base_uuid table_id;
+    struct base_slice id;
+    if (!base_get_u8(in, &consistency) || !base_get_u8(in, &all_partitions) ||
+        !base_get_raw(in, sizeof table_id.b, &id) || base_reader_left(in) < TOKEN_LEN)
+        return base_err_set(err, BASE_E_CORRUPT, "availability check: the request is truncated");
+    memcpy(table_id.b, id.data, id.len);
+    int rc =
+        consistency == BASE_CL_SERIAL ? BASE_OK : nodei_check_consistency(consistency, true, err);
+    if (rc != BASE_OK)
+        return rc;
+
+    struct nodei_availability found = {.all_partitions = all_partitions != 0};
+    struct base_schema *schema = node_schema(a->node);
+    const struct base_table *table = base_schema_table_by_id(schema, table_id);
+    if (table && a->backend->check_available)
+        rc = a->backend->check_available(a->session, table, base_slice(in->p, base_reader_left(in)),
+                                         consistency, &found, err);
+    base_schema_release(schema);
+    if (rc == BASE_OK && (base_buf_put_u8(out, found.all_partitions) != BASE_OK ||
+                          base_buf_put_varint(out, found.cluster_size_max) != BASE_OK))
+        rc = base_err_no_memory(err, "availability check");
+    return rc;
+}
+
+int nodei_check_available_at_owner(struct node_session *session, const struct base_table *table,
+                                   struct base_slice pkey, int consistency,
+                                   struct nodei_availability *out, struct base_err *err)
+{
+    const uint8_t head[] = {NODEI_ASK_AVAILABLE, (uint8_t)consistency, out->all_partitions};
+    const struct base_slice parts[] = {
+        {head, sizeof head}, {table->id.b, sizeof table->id.b}, pkey};
+    struct base_buf response;
+    struct base_slice body = {0};
+    uint8_t all_partitions;
+    base_buf_init(&response, SIZE_MAX / 2);
+    int rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), true, &response,
+                              &body, err);
+    struct base_reader in = base_reader(body);
+    if (rc == BASE_E_VERSION) { /* an owner of an earlier release leaves the check to COMMIT */
+        base_err_clear(err);
+        rc = BASE_OK;
+    } else if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&
+               base_get_varint(&in, &out->cluster_size_max)) {
+        out->all_partitions = all_partitions != 0;
+    } else if (rc == BASE_OK) {
+        rc = base_err_set(err, BASE_E_CORRUPT,
+                          "availability check: the owner's response is truncated");
+    }
+    base_buf_fini(&response);
+    return rc;
+}

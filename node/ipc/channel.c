@@ -1,0 +1,316 @@
+/* Shared-memory request/response channel (channel.h).
+ *
+ * `turn` counts handovers in units of STEP. The client may write when the count is even, and the
+ * server when it is odd. The side that has the turn writes the next chunk of its message and hands
+ * over. If more chunks follow, the receiver hands the turn back without writing anything.
+ *
+ * Invariants:
+ *  1. All fields except `turn` and `sleeping` belong to the side that has the turn.
+ *  2. A side sets `sleeping` before its last check of `turn`, and the other side reads `sleeping`
+ *     after it has advanced `turn`, so no wake-up is lost. A hang-up also modifies `turn`, because
+ *     that is the word that FUTEX_WAIT compares.
+ *  3. The server leaves in one atomic step, and only while it is not its turn. A request is
+ *     therefore either accepted, and then answered even after a hang-up, or the client learns that
+ *     it was not accepted. */
+#include "node/ipc/channel.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/futex.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+
+#define AREA_MAGIC UINT32_C(0x52474331) /* "1CGR" */
+/* Flags in the low bits of `turn`. HUNG_UP: either side has hung up. LEFT: the server has left. */
+enum { HUNG_UP = 1, LEFT = 2, STEP = 4 };
+#define AREA_SIZE ((size_t)256 << 10)
+#define SLICE_NS 20000000L /* interval between checks of the wait policy */
+#define SPIN_NS 20000      /* time spent spinning before sleeping */
+/* After SPIN_TRIES unsuccessful spins in a row, the next SPIN_REST waits sleep immediately. */
+enum { SPIN_TRIES = 4, SPIN_REST = 64 };
+
+struct nodei_area {
+    uint32_t magic;
+    _Atomic uint32_t turn;
+    _Atomic uint32_t sleeping[2]; /* [0]: client, [1]: server */
+    uint32_t len;                 /* bytes in this chunk */
+    uint32_t more;                /* another chunk follows */
+    _Alignas(64) uint8_t bytes[];
+};
+#define PIECE_MAX (AREA_SIZE - sizeof(struct nodei_area))
+
+static int failed(struct base_err *err, const char *what)
+{
+    int errnum = errno;
+    char text[128];
+    return base_err_set(err, base_err_from_errno(errnum), "%s: %s", what,
+                        strerror_r(errnum, text, sizeof text));
+}
+
+/* Setup. */
+
+static int map(struct nodei_channel *channel, int fd, struct base_err *err)
+{
+    void *at = mmap(NULL, AREA_SIZE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (at == MAP_FAILED)
+        return failed(err, "shared memory");
+    channel->area = at;
+    return BASE_OK;
+}
+
+int nodei_channel_make(struct nodei_channel *channel, int *fd, struct base_err *err)
+{
+    *channel = (struct nodei_channel){.answers = true, .turn = STEP, .socket = -1};
+    *fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (*fd < 0)
+        return failed(err, "shared memory");
+    int rc = BASE_OK;
+    /* Allocate the pages now, because an allocation failure at first use would raise a signal. */
+    if (fallocate(*fd, 0, 0, (off_t)AREA_SIZE) != 0 ||
+        fcntl(*fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0)
+        rc = failed(err, "shared memory");
+    if (rc == BASE_OK)
+        rc = map(channel, *fd, err);
+    if (rc != BASE_OK) {
+        close(*fd);
+        *fd = -1;
+        return rc;
+    }
+    channel->area->magic = AREA_MAGIC;
+    return BASE_OK;
+}
+
+int nodei_channel_join(struct nodei_channel *channel, int fd, struct base_err *err)
+{
+    struct stat st;
+    *channel = (struct nodei_channel){.socket = -1};
+    if (fstat(fd, &st) != 0 || st.st_size != (off_t)AREA_SIZE)
+        return base_err_set(err, BASE_E_CORRUPT, "shared memory: another size than expected");
+    int rc = map(channel, fd, err);
+    if (rc == BASE_OK && channel->area->magic != AREA_MAGIC) {
+        nodei_channel_fini(channel);
+        return base_err_set(err, BASE_E_CORRUPT, "shared memory: it is none of ours");
+    }
+    return rc;
+}
+
+void nodei_channel_fini(struct nodei_channel *channel)
+{
+    if (channel->area)
+        munmap(channel->area, AREA_SIZE);
+    if (channel->socket >= 0)
+        close(channel->socket);
+    *channel = (struct nodei_channel){.socket = -1};
+}
+
+/* Waiting. */
+
+/* Wakes the other side. The futex is shared between processes, so it cannot be FUTEX_PRIVATE. */
+static void wake(_Atomic uint32_t *word)
+{
+    syscall(SYS_futex, word, FUTEX_WAKE, 1, NULL, NULL, 0);
+}
+
+static void sleep_on(_Atomic uint32_t *word, uint32_t value, const struct timespec *timeout)
+{
+    syscall(SYS_futex, word, FUTEX_WAIT, value, timeout, NULL, 0);
+}
+
+void nodei_channel_hang_up(struct nodei_channel *channel)
+{
+    atomic_fetch_or(&channel->area->turn, HUNG_UP);
+    wake(&channel->area->turn);
+}
+
+static uint64_t now_ns(void)
+{
+    struct timespec ts;
+    clock_gettime(CLOCK_MONOTONIC, &ts);
+    return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
+}
+
+static inline void relax(void)
+{
+#if defined __x86_64__ || defined __i386__
+    __builtin_ia32_pause();
+#elif defined __aarch64__
+    __asm__ volatile("yield");
+#endif
+}
+
+static uint32_t count_of(uint32_t turn)
+{
+    return turn & ~(uint32_t)(HUNG_UP | LEFT);
+}
+
+static bool is_ours(const struct nodei_channel *channel)
+{
+    return count_of(atomic_load_explicit(&channel->area->turn, memory_order_acquire)) ==
+           channel->turn;
+}
+
+/* Spins briefly and returns true if this side has the turn. Backs off after repeated failures,
+ * because spinning wastes CPU time on a busy machine. */
+static bool spin_for_turn(struct nodei_channel *channel)
+{
+    if (is_ours(channel))
+        return true;
+    if (channel->spins >= SPIN_TRIES) {
+        channel->spins = channel->spins == SPIN_TRIES + SPIN_REST ? 0 : channel->spins + 1;
+        return false;
+    }
+    for (uint64_t start = now_ns(); now_ns() - start < SPIN_NS;)
+        for (int i = 0; i < 32; i++) {
+            if (is_ours(channel)) {
+                channel->spins = 0;
+                return true;
+            }
+            relax();
+        }
+    channel->spins++;
+    return false;
+}
+
+/* Returns true if the other process has closed its end of the socket. No data is sent on the socket
+ * after the handshake. */
+static bool other_is_gone(const struct nodei_channel *channel)
+{
+    uint8_t byte;
+    return channel->socket >= 0 && recv(channel->socket, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+}
+
+bool nodei_channel_is_over(const struct nodei_channel *channel)
+{
+    return (atomic_load(&channel->area->turn) & HUNG_UP) || other_is_gone(channel);
+}
+
+static int gone(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CLOSED, "the other process has gone");
+}
+
+static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_policy *policy,
+                     struct base_err *err)
+{
+    static const struct timespec slice = {.tv_nsec = SLICE_NS};
+    struct nodei_area *area = channel->area;
+    if (BASE_LIKELY(spin_for_turn(channel)))
+        return BASE_OK;
+    _Atomic uint32_t *sleeping = &area->sleeping[channel->answers];
+    int rc = BASE_OK;
+    for (;;) {
+        atomic_store(sleeping, 1);
+        uint32_t turn = atomic_load(&area->turn);
+        if (count_of(turn) == channel->turn)
+            break;
+        if (count_of(turn) + STEP != channel->turn) {
+            rc = gone(err);
+            break;
+        }
+        if (channel->answers && (turn & HUNG_UP)) {
+            if (!atomic_compare_exchange_strong(&area->turn, &turn, turn | LEFT))
+                continue;
+            rc = gone(err);
+            break;
+        }
+        if (!channel->answers && other_is_gone(channel)) {
+            rc = is_ours(channel) ? BASE_OK : gone(err); /* it may have responded before exiting */
+            break;
+        }
+        sleep_on(&area->turn, turn, channel->answers ? NULL : &slice);
+        if (is_ours(channel))
+            break;
+        if (policy && policy->go_on && !policy->go_on(policy->ctx)) {
+            rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+            break;
+        }
+    }
+    atomic_store(sleeping, 0);
+    return rc;
+}
+
+/* Passes the turn to the other side. Returns CLOSED if the server has left. */
+static int hand_over(struct nodei_channel *channel, struct base_err *err)
+{
+    struct nodei_area *area = channel->area;
+    if (atomic_fetch_add(&area->turn, STEP) & LEFT)
+        return gone(err);
+    channel->turn += 2 * STEP;
+    if (atomic_load(&area->sleeping[!channel->answers]))
+        wake(&area->turn);
+    return BASE_OK;
+}
+
+/* Messages. */
+
+/* Copies up to PIECE_MAX bytes from offset `at` of the concatenated `parts`. Returns the number of
+ * bytes copied. */
+static size_t copy_parts(uint8_t *out, const struct base_slice *parts, size_t count, size_t at)
+{
+    size_t len = 0;
+    for (size_t i = 0; i < count && len < PIECE_MAX; i++) {
+        if (at >= parts[i].len) {
+            at -= parts[i].len;
+            continue;
+        }
+        size_t n = parts[i].len - at < PIECE_MAX - len ? parts[i].len - at : PIECE_MAX - len;
+        memcpy(out + len, parts[i].data + at, n);
+        len += n;
+        at = 0;
+    }
+    return len;
+}
+
+int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *parts, size_t count,
+                       const struct nodei_wait_policy *policy, struct base_err *err)
+{
+    struct nodei_area *area = channel->area;
+    size_t all = 0, sent = 0;
+    for (size_t i = 0; i < count; i++)
+        all += parts[i].len;
+    if (!channel->answers && (atomic_load(&area->turn) & HUNG_UP))
+        return gone(err); /* otherwise the server would keep responding and never leave */
+    for (;;) {
+        size_t len = copy_parts(area->bytes, parts, count, sent);
+        sent += len;
+        area->len = (uint32_t)len;
+        area->more = sent < all;
+        int rc = hand_over(channel, err);
+        if (rc != BASE_OK || sent == all)
+            return rc;
+        rc = wait_turn(channel, policy, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+}
+
+int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
+                          const struct nodei_wait_policy *policy, struct base_err *err)
+{
+    struct nodei_area *area = channel->area;
+    for (;;) {
+        int rc = wait_turn(channel, policy, err);
+        if (rc != BASE_OK)
+            return rc;
+        size_t len = area->len;
+        bool more = area->more;
+        if (len > PIECE_MAX)
+            return base_err_set(err, BASE_E_CORRUPT, "a message of more than its room");
+        rc = base_buf_put(out, area->bytes, len);
+        if (rc != BASE_OK)
+            return base_err_set(err, rc, "a message: %s", base_err_words(rc));
+        if (!more)
+            return BASE_OK;
+        area->len = area->more = 0;
+        rc = hand_over(channel, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+}

@@ -1,0 +1,799 @@
+/* Session backend for a process that does not own the data directory. It forwards reads, writes and
+ * schema changes to the owner.
+ *
+ * Most requests are idempotent, because a page request contains its position and mutations carry
+ * their timestamps. If the owner exits, the next requester finds the new owner or becomes it
+ * (node/ownership.c) and resends the request, unnoticed by the statement. Conditional writes,
+ * counter writes, schema changes and admin commands that were in flight return UNKNOWN instead.
+ *
+ * Invariants:
+ *  1. A channel is either idle in the pool or held by one requester, which returns it only after
+ *     receiving the response.
+ *  2. `owner` is a generation number. A channel to an earlier owner is discarded.
+ *  3. Lock order: node->owner_lock (held while finding an owner), then the pool's mutex (held
+ *     briefly). */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/page/command.h"
+#include "base/row/read.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/core/pool.h"
+#include "node/ipc/channel.h"
+#include "node/ipc/ipc_private.h"
+#include "node/os/os.h"
+#include "node/session/pages.h"
+#include "node/session/session.h"
+
+/* A thread that hits the connection limit polls for a free connection every 2 ms, for 10 s. */
+enum { CONN_POLL_US = 2000, CONN_POLLS_MAX = 5000 };
+#define HANDSHAKE_TIMEOUT_S 5
+
+struct conn { /* a connection to the owner */
+    struct nodei_pooled pooled;
+    struct nodei_channel channel;
+    uint64_t owner;
+};
+
+struct nodei_attachment {
+    struct nodei_pool pool;
+    _Atomic uint64_t owner;
+    struct nodei_secondary *secondary;
+};
+
+/* Performs the client's handshake. When attaching as a client, receives the descriptors of the
+ * channel's memory in fds[0] and of the shared state in fds[1]. The caller closes them. */
+
+static int do_handshake(const struct node *node, int socket, enum nodei_attach_mode attach_mode,
+                        int fds[2], struct base_err *err)
+{
+    struct nodei_handshake handshake = {.magic = NODEI_HANDSHAKE_MAGIC,
+                                        .version = NODEI_SHARE_VERSION,
+                                        .attach_mode = attach_mode,
+                                        .text_len = (uint32_t)node->options_given.len};
+    struct iovec out[2] = {{&handshake, sizeof handshake},
+                           {(void *)node->options_given.data, node->options_given.len}};
+    struct msghdr message = {.msg_iov = out, .msg_iovlen = 2};
+    union {
+        char bytes[CMSG_SPACE(2 * sizeof(int))];
+        struct cmsghdr align;
+    } control;
+    char text[NODEI_HANDSHAKE_TEXT_MAX];
+    fds[0] = fds[1] = -1;
+    const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S}; /* the owner may be stopped */
+    (void)setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+    if (sendmsg(socket, &message, MSG_NOSIGNAL) < 0)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "the owner has gone");
+    struct iovec in = {&handshake, sizeof handshake};
+    message = (struct msghdr){.msg_iov = &in,
+                              .msg_iovlen = 1,
+                              .msg_control = control.bytes,
+                              .msg_controllen = sizeof control.bytes};
+    if (recvmsg(socket, &message, MSG_CMSG_CLOEXEC | MSG_WAITALL) != sizeof handshake ||
+        handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text - 1)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "the owner has gone");
+    struct cmsghdr *head = CMSG_FIRSTHDR(&message);
+    if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len == CMSG_LEN(2 * sizeof(int)))
+        memcpy(fds, CMSG_DATA(head), 2 * sizeof(int));
+    if (handshake.rc == BASE_OK)
+        return fds[0] >= 0 || attach_mode == NODEI_ATTACH_TAKE_OVER
+                   ? BASE_OK
+                   : base_err_set(err, BASE_E_UNAVAILABLE, "the owner gave no memory");
+    ssize_t n = recv(socket, text, handshake.text_len, MSG_WAITALL);
+    text[n > 0 ? n : 0] = 0;
+    return base_err_set(err, (int)(handshake.rc & 0xff), "%s", text);
+}
+
+static bool is_same_file(int a, int b)
+{
+    struct stat of_a, of_b;
+    return fstat(a, &of_a) == 0 && fstat(b, &of_b) == 0 && of_a.st_dev == of_b.st_dev &&
+           of_a.st_ino == of_b.st_ino;
+}
+
+/* Maps the owner's shared state and takes ownership of `fd`. The first owner's memory normally
+ * stays in use, because a client that becomes the owner passes it on. An owner that was never a
+ * client brings new memory, which is mapped at the same address because other threads may be using
+ * it. */
+static int map_shared_state(struct node *node, int fd, struct base_err *err)
+{
+    const bool first = node->shared_state == &node->own_shared_state;
+    if (!first && (!atomic_load(&node->elsewhere) || is_same_file(fd, node->shared_state_fd))) {
+        close(fd);
+        return BASE_OK;
+    }
+    const int64_t known_us = atomic_load(&node->shared_state->last_us);
+    void *at = mmap(first ? NULL : node->shared_state, sizeof(struct nodei_shared_state),
+                    PROT_READ | PROT_WRITE, first ? MAP_SHARED : MAP_SHARED | MAP_FIXED, fd, 0);
+    if (at == MAP_FAILED) {
+        close(fd);
+        return base_err_set(err, BASE_E_NOMEM, "shared memory: %s", strerror(errno));
+    }
+    if (!first)
+        close(node->shared_state_fd);
+    if (first)
+        node->shared_state = at;
+    node->shared_state_fd = fd;
+    int64_t last_us = atomic_load(&node->shared_state->last_us);
+    while (last_us < known_us &&
+           !atomic_compare_exchange_weak(&node->shared_state->last_us, &last_us, known_us))
+        ;
+    return BASE_OK;
+}
+
+static int connect_owner(const struct node *node, int *out, struct base_err *err)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    char path[NODEI_PATH_LEN_MAX];
+    int entry;
+    *out = -1;
+    snprintf(path, sizeof path, "%s/" NODEI_SHARE_SOCKET, node->dir);
+    int rc = nodei_open_socket(path, &entry, err);
+    if (rc != BASE_OK) /* the next owner replaces the entry, whatever it is */
+        return base_err_wrap(err, rc == BASE_E_UNAUTHORIZED ? rc : BASE_E_UNAVAILABLE,
+                             "nobody answers at %s", path);
+    /* Connecting by name would follow a symbolic link to the socket of another program. */
+    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", entry);
+    *out = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct ucred server;
+    socklen_t len = sizeof server;
+    if (*out < 0 || connect(*out, (const struct sockaddr *)&address, sizeof address) != 0)
+        rc = base_err_set(err, errno == EACCES ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
+                          "nobody answers at %s: %s", path, strerror(errno));
+    else if (getsockopt(*out, SOL_SOCKET, SO_PEERCRED, &server, &len) == 0 &&
+             !nodei_share_admits(node, server.uid, geteuid()))
+        rc = base_err_set(err, BASE_E_UNAUTHORIZED,
+                          "the process that owns %s runs as user %ld and does not serve this user",
+                          node->dir, (long)server.uid);
+    if (rc != BASE_OK && *out >= 0) {
+        close(*out);
+        *out = -1;
+    }
+    close(entry);
+    return rc;
+}
+
+/* Opens a connection to the directory's current owner. The caller must hold node->owner_lock if the
+ * node has not mapped the shared state yet. */
+static int open_conn(struct node *node, struct conn **out, struct base_err *err)
+{
+    struct conn *conn = calloc(1, sizeof *conn);
+    int socket, fds[2] = {-1, -1};
+    *out = NULL;
+    if (!conn)
+        return base_err_no_memory(err, "a line to the owner");
+    if (atomic_load(&node->attachment->pool.count) >=
+        NODEI_SHARE_CONNECTIONS_MAX) { /* the owner would reject it */
+        free(conn);
+        return base_err_set(err, BASE_E_LIMIT,
+                            "this process asks the directory's owner %u things at once already",
+                            NODEI_SHARE_CONNECTIONS_MAX);
+    }
+    conn->owner = atomic_load(&node->attachment->owner);
+    int rc = connect_owner(node, &socket, err);
+    if (rc == BASE_OK)
+        rc = do_handshake(node, socket, NODEI_ATTACH_AS_CLIENT, fds, err);
+    if (rc == BASE_OK) {
+        rc = nodei_channel_join(&conn->channel, fds[0], err);
+        pthread_mutex_lock(&node->attachment->pool.mutex);
+        int taken = map_shared_state(node, fds[1], err);
+        pthread_mutex_unlock(&node->attachment->pool.mutex);
+        fds[1] = -1;
+        rc = rc == BASE_OK ? taken : rc;
+    }
+    for (int i = 0; i < 2; i++)
+        if (fds[i] >= 0)
+            close(fds[i]);
+    if (rc == BASE_OK) {
+        conn->channel.socket = socket;
+        nodei_pool_add(&node->attachment->pool, &conn->pooled);
+        *out = conn;
+        return rc;
+    }
+    if (conn->channel.area)
+        nodei_channel_fini(&conn->channel);
+    if (socket >= 0)
+        close(socket);
+    free(conn);
+    return rc;
+}
+
+static void free_conn(struct nodei_attachment *a, struct conn *conn)
+{
+    if (!conn)
+        return;
+    nodei_pool_remove(&a->pool, &conn->pooled);
+    nodei_channel_fini(&conn->channel);
+    free(conn);
+}
+
+static struct conn *take_conn(struct nodei_attachment *a)
+{
+    struct nodei_pooled *one = nodei_pool_take(&a->pool, NULL, NULL);
+    return one ? BASE_CONTAINER(one, struct conn, pooled) : NULL;
+}
+
+static void release_conn(struct nodei_attachment *a, struct conn *conn)
+{
+    if (conn->owner != atomic_load(&a->owner) || !nodei_pool_put(&a->pool, &conn->pooled))
+        free_conn(a, conn);
+}
+
+/* Requests. */
+
+/* Wait policy that continues until the session is interrupted. */
+static bool is_uninterrupted(void *ctx)
+{
+    return !nodei_interrupted(ctx);
+}
+
+/* A request in flight. */
+struct call {
+    struct node *node;
+    struct node_session *session; /* checked for interrupts; may be NULL */
+    const struct base_slice *parts;
+    size_t count;
+    bool once; /* must not be resent if the owner exits while it has the request */
+    struct conn *conn;
+    bool from_files; /* handled by the secondary instance */
+};
+
+static struct nodei_wait_policy wait_policy_of(const struct call *call)
+{
+    return (struct nodei_wait_policy){call->session ? is_uninterrupted : NULL, call->session};
+}
+
+/* Takes an idle connection or opens a new one. Returns LIMIT if the connection limit of this
+ * process or of the owner is still reached after 10 s. */
+static int acquire_conn(struct call *call, struct base_err *err)
+{
+    struct nodei_attachment *a = call->node->attachment;
+    for (unsigned polls = 0;; polls++) {
+        call->conn = take_conn(a);
+        if (call->conn)
+            return BASE_OK;
+        int rc = open_conn(call->node, &call->conn, err);
+        if (rc != BASE_E_LIMIT || polls == CONN_POLLS_MAX)
+            return rc;
+        if (call->session && nodei_interrupted(call->session))
+            return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        usleep(CONN_POLL_US);
+    }
+}
+
+/* Attaches to a new owner or becomes the owner (node/ownership.c), unless another thread has
+ * already replaced the owner of generation `lost`. */
+static int find_owner(struct node *node, uint64_t lost, struct base_err *err)
+{
+    int rc = BASE_OK;
+    pthread_rwlock_wrlock(&node->owner_lock);
+    if (atomic_load(&node->elsewhere) && atomic_load(&node->attachment->owner) == lost)
+        rc = node->life->succeed(node, err);
+    pthread_rwlock_unlock(&node->owner_lock);
+    return rc;
+}
+
+/* Sends the request, finding a new owner if necessary. On success, ask->line is NULL if the request
+ * is to be handled in this process, as the new owner or by the secondary instance. */
+static int begin_call(struct call *call, struct base_err *err)
+{
+    struct node *node = call->node;
+    struct nodei_attachment *a = node->attachment;
+    const struct nodei_wait_policy policy = wait_policy_of(call);
+    if (!a)
+        return base_err_no_memory(err, "ask the directory's owner");
+    for (bool searched = false;; searched = true) {
+        call->from_files = false;
+        if (!atomic_load_explicit(&node->elsewhere, memory_order_acquire))
+            return BASE_OK;
+        uint64_t owner = atomic_load(&a->owner);
+        if (atomic_load(&node->reads_files)) {
+            call->from_files = true;
+            if (searched || nodei_secondary_get_epoch(a->secondary) != NODEI_EPOCH_UNKNOWN)
+                return BASE_OK;
+            /* the catalog changed: there may be an owner now */
+            int rc = find_owner(node, owner, err);
+            if (rc != BASE_OK)
+                return rc;
+            continue;
+        }
+        int rc = acquire_conn(call, err);
+        if (rc == BASE_OK && (call->conn->owner != owner ||
+                              (call->once && nodei_channel_is_over(&call->conn->channel)))) {
+            free_conn(a, call->conn); /* its owner exited while it was idle */
+            call->conn = NULL;
+            continue;
+        }
+        if (rc == BASE_OK)
+            rc = nodei_channel_send(&call->conn->channel, call->parts, call->count, &policy, err);
+        if (rc == BASE_OK)
+            return rc;
+        free_conn(call->node->attachment, call->conn);
+        call->conn = NULL;
+        if (rc != BASE_E_CLOSED && rc != BASE_E_UNAVAILABLE && rc != BASE_E_UNAUTHORIZED)
+            return rc;
+        rc = find_owner(node, owner, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+}
+
+/* Replaces the contents of `answer` with the response. Returns CLOSED if the owner exited before
+ * responding. */
+static int end_call(struct call *call, struct base_buf *answer, struct base_err *err)
+{
+    const struct nodei_wait_policy policy = wait_policy_of(call);
+    base_buf_reset(answer);
+    if (call->from_files)
+        return nodei_secondary_handle(call->node->attachment->secondary, call->node, call->parts,
+                                      call->count, answer, err);
+    if (!call->conn) /* this process has become the owner */
+        return nodei_handle_locally(call->node, call->parts, call->count, answer, err);
+    int rc = nodei_channel_receive(&call->conn->channel, answer, &policy, err);
+    if (rc == BASE_OK)
+        release_conn(call->node->attachment, call->conn);
+    else
+        free_conn(call->node->attachment, call->conn);
+    call->conn = NULL;
+    return rc;
+}
+
+/* Parses a response. Sets *body and returns the owner's result code, with its message in *err. */
+static int parse_response(const struct base_buf *answer, struct base_slice *body,
+                          struct base_err *err)
+{
+    struct base_reader in = base_reader(base_buf_view(answer));
+    struct base_slice text = {0};
+    uint8_t rc;
+    if (!base_get_u8(&in, &rc) || (rc != BASE_OK && !base_get_bytes(&in, &text)))
+        return base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
+    *body = base_slice(in.p, base_reader_left(&in));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(text));
+}
+
+int nodei_call_owner(struct node *node, struct node_session *session,
+                     const struct base_slice *parts, size_t count, bool again,
+                     struct base_buf *answer, struct base_slice *body, struct base_err *err)
+{
+    struct call call = {
+        .node = node, .session = session, .parts = parts, .count = count, .once = !again};
+    int rc;
+    do {
+        rc = begin_call(&call, err);
+        if (rc == BASE_OK)
+            rc = end_call(&call, answer, err);
+    } while (rc == BASE_E_CLOSED && again);
+    if (rc == BASE_E_CLOSED)
+        return base_err_set(err, BASE_E_UNKNOWN,
+                            "the process that owns %s ended while it worked on this: it may have "
+                            "taken effect, or not",
+                            node->dir);
+    return rc == BASE_OK ? parse_response(answer, body, err) : rc;
+}
+
+/* Executes a request that consists only of its type byte. */
+static int call_without_body(struct node *node, enum nodei_ipc_request what,
+                             struct base_buf *answer, struct base_slice *body, struct base_err *err)
+{
+    const uint8_t byte = (uint8_t)what;
+    const struct base_slice part = {&byte, 1};
+    return nodei_call_owner(node, NULL, &part, 1, true, answer, body, err);
+}
+
+/* Operations of struct nodei_remote_owner_ops. */
+
+static int read_schema(struct node *node, struct base_err *err)
+{
+    struct base_buf answer;
+    struct base_slice body;
+    struct base_schema *schema;
+    base_buf_init(&answer, SIZE_MAX / 2);
+    int rc = call_without_body(node, NODEI_ASK_SCHEMA, &answer, &body, err);
+    if (rc == BASE_OK)
+        rc = base_schema_decode(body, &schema, err);
+    if (rc == BASE_OK)
+        nodei_schema_follow(node, schema);
+    base_buf_fini(&answer);
+    return rc;
+}
+
+static void follow_schema(struct node *node)
+{
+    struct base_err err = {0};
+    if (atomic_load(&node->reads_files) && node->attachment &&
+        nodei_secondary_get_epoch(node->attachment->secondary) == atomic_load(&node->schema_epoch))
+        return;
+    (void)read_schema(node, &err); /* on failure, keep the old schema until the next call */
+}
+
+static void renew_timestamps(struct node *node)
+{
+    struct base_buf answer;
+    struct base_slice body;
+    struct base_err err = {0};
+    if (atomic_load(&node->is_reader)) /* its timestamps are never stored */
+        return;
+    base_buf_init(&answer, SIZE_MAX / 2);
+    /* on failure, the next caller retries */
+    (void)call_without_body(node, NODEI_ASK_TIMESTAMP, &answer, &body, &err);
+    base_buf_fini(&answer);
+}
+
+static int admin_at_owner(struct node *node, const char *command, const char *const *args,
+                          size_t arg_count, struct base_buf *json, struct base_err *err)
+{
+    struct base_buf request, answer;
+    struct base_slice body;
+    base_buf_init(&request, 1u << 20);
+    base_buf_init(&answer, SIZE_MAX / 2);
+    int rc = base_buf_put_u8(&request, NODEI_ASK_ADMIN);
+    if (rc == BASE_OK)
+        rc = base_buf_put_bytes(&request, base_slice(command, strlen(command) + 1));
+    for (size_t i = 0; rc == BASE_OK && i < arg_count; i++)
+        rc = base_buf_put_bytes(&request, base_slice(args[i], strlen(args[i]) + 1));
+    struct base_slice part = base_buf_view(&request);
+    rc = rc == BASE_OK ? nodei_call_owner(node, NULL, &part, 1, false, &answer, &body, err)
+                       : base_err_set(err, rc, "%s: %s", command, base_err_words(rc));
+    if (rc == BASE_OK && base_buf_put_slice(json, body) != BASE_OK)
+        rc = base_err_no_memory(err, command);
+    base_buf_fini(&request);
+    base_buf_fini(&answer);
+    return rc;
+}
+
+static const struct nodei_remote_owner_ops elsewhere = {follow_schema, renew_timestamps,
+                                                        admin_at_owner};
+
+static struct nodei_attachment *attachment_new(void)
+{
+    struct nodei_attachment *a = calloc(1, sizeof *a);
+    if (!a || !(a->secondary = nodei_secondary_new())) {
+        free(a);
+        return NULL;
+    }
+    pthread_mutex_init(&a->pool.mutex, NULL);
+    return a;
+}
+
+int nodei_attach(struct node *node, struct base_err *err)
+{
+    struct conn *conn;
+    if (!node->attachment)
+        node->attachment = attachment_new();
+    if (!node->attachment)
+        return base_err_no_memory(err, "attach");
+    atomic_fetch_add(&node->attachment->owner, 1);
+    int rc = open_conn(node, &conn, err);
+    if (rc != BASE_OK)
+        return rc;
+    release_conn(node->attachment, conn);
+    nodei_detach_from_files(node);
+    return nodei_share_become_client(node);
+}
+
+int nodei_attach_to_files(struct node *node, struct base_err *err)
+{
+    if (nodei_share_become_client(node) != BASE_OK)
+        return base_err_no_memory(err, "attach");
+    atomic_fetch_add(&node->attachment->owner, 1);
+    atomic_store(&node->reads_files, true);
+    return nodei_secondary_refresh(node->attachment->secondary, node, err);
+}
+
+void nodei_detach_from_files(struct node *node)
+{
+    if (atomic_exchange(&node->reads_files, false) && node->attachment)
+        nodei_secondary_unload(node->attachment->secondary);
+}
+
+int nodei_attach_schema(struct node *node, struct base_err *err)
+{
+    pthread_mutex_lock(&node->schema_mutex);
+    bool known = node->schema != NULL;
+    pthread_mutex_unlock(&node->schema_mutex);
+    return known ? BASE_OK : read_schema(node, err);
+}
+
+int nodei_share_request_takeover(struct node *node, struct base_err *err)
+{
+    int socket, fds[2] = {-1, -1};
+    int rc = connect_owner(node, &socket, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = do_handshake(node, socket, NODEI_ATTACH_TAKE_OVER, fds, err);
+    for (int i = 0; i < 2; i++)
+        if (fds[i] >= 0)
+            close(fds[i]);
+    close(socket);
+    return rc;
+}
+
+int nodei_share_become_client(struct node *node)
+{
+    if (!node->attachment)
+        node->attachment = attachment_new();
+    if (!node->attachment)
+        return BASE_E_NOMEM;
+    atomic_store(&node->elsewhere, &elsewhere);
+    node->backend = &nodei_backend_attached;
+    return BASE_OK;
+}
+
+void nodei_share_fork(struct node *node, enum nodei_fork_phase phase)
+{
+    struct nodei_attachment *a = node->attachment;
+    nodei_sharing_fork(node, phase);
+    if (a && phase == NODEI_FORK_BEFORE)
+        pthread_mutex_lock(&a->pool.mutex);
+    else if (a)
+        pthread_mutex_unlock(&a->pool.mutex);
+    if (phase != NODEI_FORK_CHILD || node->coordinator_only || node->temporary)
+        return;
+    for (struct nodei_pooled *one = a ? a->pool.all : NULL; one; one = one->older)
+        close(BASE_CONTAINER(one, struct conn, pooled)->channel.socket);
+    node->attachment = NULL;
+    if (nodei_share_become_client(node) != BASE_OK)
+        node->backend = &nodei_backend_attached; /* its requests then fail with NOMEM */
+}
+
+void nodei_detach(struct node *node)
+{
+    struct nodei_attachment *a = node->attachment;
+    if (!a)
+        return;
+    for (struct conn *conn; (conn = take_conn(a)) != NULL;)
+        free_conn(a, conn);
+    nodei_secondary_free(a->secondary);
+    pthread_mutex_destroy(&a->pool.mutex);
+    free(a);
+    node->attachment = NULL;
+    atomic_store(&node->elsewhere, NULL);
+}
+
+/* Operations of struct nodei_backend. */
+
+static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
+{
+    (void)node, (void)session, (void)err;
+    return BASE_OK;
+}
+
+static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
+                   struct base_err *err)
+{
+    struct base_schema *schema = node_schema(session->node);
+    const struct base_table *now = base_schema_table_by_id(schema, table->id);
+    const struct base_keyspace *keyspace = now ? base_schema_keyspace(schema, now->keyspace) : NULL;
+    *durable = keyspace && keyspace->durable_writes;
+    base_schema_release(schema);
+    return keyspace ? BASE_OK
+                    : base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s was dropped",
+                                   BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+}
+
+static int write_at_owner(struct node_session *session, const struct base_table *table,
+                          const struct base_write *what, bool durable, struct base_buf *current,
+                          struct base_err *err)
+{
+    uint8_t head[3 + 2 * BASE_VARINT_LEN_MAX], *p = head;
+    struct base_buf answer;
+    struct base_slice body = {0};
+    *p++ = NODEI_ASK_WRITE;
+    *p++ = (uint8_t)what->consistency;
+    *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |
+                     (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
+                     (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0));
+    p = base_put_varint(p, what->mutation_count);
+    p = base_put_varint(p, what->condition.len);
+    const struct base_slice parts[] = {
+        {head, (size_t)(p - head)}, what->condition, what->mutations};
+    base_buf_init(&answer, SIZE_MAX / 2);
+    const bool again = !what->condition.len && !nodei_is_counter_write(session, table);
+    int rc = node_enable_writes(session->node, err);
+    if (rc == BASE_OK)
+        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), again, &answer,
+                              &body, err);
+    if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
+        rc = base_err_set(err, BASE_E_NOMEM,
+                          "nothing was written; and no memory for what the condition found");
+    base_buf_fini(&answer);
+    return rc;
+}
+
+static int change_at_owner(struct node *node, const struct base_change *change,
+                           struct base_err *err)
+{
+    const uint8_t what = NODEI_ASK_CHANGE;
+    struct base_buf request, answer;
+    struct base_slice body;
+    base_buf_init(&request, SIZE_MAX / 2);
+    base_buf_init(&answer, SIZE_MAX / 2);
+    int rc = base_change_encode(change, &request);
+    const struct base_slice parts[] = {{&what, 1}, base_buf_view(&request)};
+    rc = rc == BASE_OK
+             ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &answer, &body, err)
+             : base_err_set(err, rc, "schema change: %s", base_err_words(rc));
+    base_buf_fini(&request);
+    base_buf_fini(&answer);
+    return rc;
+}
+
+/* Paged reads. */
+
+struct owner_pages {
+    struct nodei_pages pages;
+    struct node_session *session;
+    struct base_command command;
+    struct base_buf request;
+    struct base_slice part; /* the entire request */
+    int consistency;
+    /* Double buffering: the owner produces the next page while the current one is read. */
+    struct base_buf answers[2];
+    int at;
+    struct call call; /* in flight if `asked` is set */
+    bool asked;
+    struct base_buf after; /* the position after which the next page starts */
+};
+
+static struct owner_pages *of_owner(struct nodei_pages *pages)
+{
+    return BASE_CONTAINER(pages, struct owner_pages, pages);
+}
+
+static int request_page(struct nodei_pages *pages, struct base_err *err)
+{
+    struct owner_pages *p = of_owner(pages);
+    if (p->asked)
+        return BASE_OK;
+    base_buf_reset(&p->request);
+    int rc = base_buf_put_u8(&p->request, NODEI_ASK_PAGE);
+    if (rc == BASE_OK)
+        rc = base_buf_put_u8(&p->request, (uint8_t)p->consistency);
+    if (rc == BASE_OK)
+        rc = base_command_encode(&p->command, &p->request);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "read: %s", base_err_words(rc));
+    p->part = base_buf_view(&p->request);
+    p->call = (struct call){
+        .node = p->session->node, .session = p->session, .parts = &p->part, .count = 1};
+    rc = begin_call(&p->call, err);
+    p->asked = rc == BASE_OK;
+    return rc;
+}
+
+/* Advances the command so that the next page starts after `end`. */
+static int advance_command(struct owner_pages *p, const struct base_page_end *end,
+                           struct base_err *err)
+{
+    base_buf_reset(&p->after);
+    int rc = base_buf_put_slice(&p->after, end->pkey);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&p->after, end->ckey);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "read: %s", base_err_words(rc));
+    p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
+    p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
+    p->command.rows_before = end->partition_rows;
+    return BASE_OK;
+}
+
+static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
+                     struct base_err *err)
+{
+    struct owner_pages *p = of_owner(pages);
+    struct base_buf *answer = &p->answers[p->at ^= 1];
+    struct base_page_end end;
+    bool first = !p->command.after_pkey.len;
+    int rc = end_call(&p->call, answer, err);
+    p->asked = false;
+    while (rc == BASE_E_CLOSED) {
+        rc = request_page(pages, err);
+        if (rc == BASE_OK)
+            rc = end_call(&p->call, answer, err);
+        p->asked = false;
+    }
+    if (rc == BASE_OK)
+        rc = parse_response(answer, page, err);
+    if (rc == BASE_OK && !base_page_check(*page, p->command.cmd.reversed, &end))
+        rc = base_err_set(err, BASE_E_CORRUPT, "the owner's page is damaged");
+    if (rc != BASE_OK)
+        return rc;
+    *more = end.more;
+    if (end.more)
+        rc = advance_command(p, &end, err);
+    return rc == BASE_OK && end.more && !first ? request_page(pages, err) : rc;
+}
+
+/* Receives and discards a prefetched page, which takes little time because pages are bounded. */
+static void close_pages(struct nodei_pages *pages)
+{
+    struct owner_pages *p = of_owner(pages);
+    struct base_err err = {0};
+    if (p->asked)
+        (void)end_call(&p->call, &p->answers[0], &err);
+    p->asked = false;
+}
+
+static void free_pages(struct nodei_pages *pages)
+{
+    struct owner_pages *p = of_owner(pages);
+    BASE_ASSERT(!p->asked);
+    base_buf_fini(&p->request);
+    base_buf_fini(&p->answers[0]);
+    base_buf_fini(&p->answers[1]);
+    base_buf_fini(&p->after);
+    free(p);
+}
+
+static const struct nodei_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
+
+static struct owner_pages *pages_new(struct node_session *session)
+{
+    struct owner_pages *p = calloc(1, sizeof *p);
+    if (!p)
+        return NULL;
+    nodei_pages_init(&p->pages, &pages_ops);
+    p->session = session;
+    struct base_buf *const bufs[] = {&p->request, &p->answers[0], &p->answers[1], &p->after};
+    for (size_t i = 0; i < BASE_COUNT(bufs); i++)
+        base_buf_init(bufs[i], SIZE_MAX / 2);
+    return p;
+}
+
+static int open_pages(struct node_session *session, const struct base_table *table,
+                      const struct base_read *cmd, int consistency, struct nodei_stream *stream,
+                      struct base_err *err)
+{
+    struct owner_pages *p = stream->pages ? of_owner(stream->pages) : pages_new(session);
+    /* With buffered writes, the owner must not filter rows that they might be merged with. */
+    const bool filtered = cmd->filter_count > 0, here = session->txn.count > 0;
+    (void)table;
+    if (!p)
+        return base_err_no_memory(err, "read");
+    stream->pages = &p->pages;
+    p->consistency = consistency;
+    p->command = (struct base_command){
+        .cmd = *cmd,
+        .limits = {.rows_max = !filtered && !here && cmd->row_limit < NODEI_SHARE_PAGE_ROWS
+                                   ? cmd->row_limit
+                                   : NODEI_SHARE_PAGE_ROWS,
+                   .partition_rows_max = here || filtered ? UINT64_MAX : cmd->partition_row_limit,
+                   .bytes_max = NODEI_SHARE_PAGE_BYTES,
+                   .count_static_only = base_page_counts_static_only(cmd)},
+        .by_index = filtered && !here,
+        .index = cmd->filters,
+        .index_count = filtered && !here ? cmd->filter_count : 0,
+    };
+    int rc = request_page(&p->pages, err);
+    if (rc == BASE_OK)
+        nodei_pages_begin(&p->pages, cmd->reversed);
+    return rc;
+}
+
+static int open_read(struct node_session *session, const struct base_table *table,
+                     struct base_read *cmd, int consistency, struct nodei_stream *stream,
+                     struct base_err *err)
+{
+    return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);
+}
+
+const struct nodei_backend nodei_backend_attached = {
+    .reads_ahead = 4,
+    .wait = wait_ready,
+    .look_up = look_up,
+    .check_available = nodei_check_available_at_owner,
+    .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
+    .write = write_at_owner,
+    .transact = nodei_transact_at_owner,
+    .read = open_read,
+    .park = nodei_pages_park,
+    .change = change_at_owner,
+};

@@ -1,0 +1,326 @@
+/* Request handlers. They execute the requests of other processes on an internal session of this
+ * process.
+ *
+ * Invariants:
+ *  1. A request comes from another process, so it is validated like a message from a peer.
+ *  2. Each request is short. Pages are bounded and the client requests each one separately, so a
+ *     long scan does not block other clients. */
+#include "node/ipc/ipc_private.h"
+
+#include "base/consistency.h"
+#include "base/page/command.h"
+#include "base/row/condition.h"
+#include "base/row/mutation.h"
+#include "base/row/read.h"
+#include "base/schema/tombstone_gc.h"
+#include "node/client.h"
+#include "node/query/query.h"
+#include "node/session/pages.h"
+#include "node/session/session.h"
+#include "node/system/system.h"
+
+enum { REJECTED_ROWS_MAX = 10000, ADMIN_ARGS_MAX = 64 };
+
+int nodei_handler_init(struct nodei_handler *a, struct node *node, struct base_err *err)
+{
+    *a = (struct nodei_handler){.node = node, .backend = node->backend};
+    base_arena_init(&a->arena);
+    return nodei_session_internal(node, &a->session, err);
+}
+
+void nodei_handler_fini(struct nodei_handler *a)
+{
+    if (a->stream.source)
+        a->stream.source->ops->close(a->stream.source);
+    nodei_pages_free(a->stream.pages);
+    if (a->session) {
+        nodei_write_call_free(a->session->write_call);
+        nodei_session_internal_free(a->session);
+    }
+    base_arena_fini(&a->arena);
+}
+
+/* Paged reads. */
+
+struct page {
+    const struct base_table *table;
+    struct base_command command;
+    int consistency;
+    struct base_page_writer writer;
+};
+
+/* Adds the rows of `source` to the page, applying the command's filters if it has by_index set.
+ * Sets *stopped if filtering reached its limit of rejected rows and ended the page early. */
+static int add_rows(struct nodei_handler *a, struct page *p, const struct base_read *cmd,
+                    struct base_source *source, bool *stopped, struct base_err *err)
+{
+    const struct base_command *c = &p->command;
+    struct base_filtered filtered;
+    *stopped = false;
+    (void)a;
+    if (!c->by_index)
+        return base_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
+    int rc = base_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
+    if (rc == BASE_OK)
+        rc = base_page_add(&p->writer, &filtered.source, c->after_pkey, c->rows_before, err);
+    *stopped = rc == BASE_OK && filtered.stopped && !p->writer.ended;
+    if (*stopped) {
+        const struct base_page_end end = {.more = true,
+                                          .pkey = base_buf_view(&filtered.pkey),
+                                          .ckey = base_buf_view(&filtered.ckey)};
+        rc = base_page_finish(&p->writer, &end, err);
+    }
+    base_filtered_fini(&filtered);
+    return rc;
+}
+
+static int read_part(struct nodei_handler *a, struct page *p, struct base_read *cmd, bool *stopped,
+                     struct base_err *err)
+{
+    struct base_source *system = NULL;
+    int rc;
+    if (nodei_is_system_table(p->table)) {
+        rc = nodei_system_source(a->node, p->table, cmd, &system, err);
+        if (rc != BASE_OK)
+            return rc;
+        rc = add_rows(a, p, cmd, system, stopped, err);
+        system->ops->close(system);
+        return rc;
+    }
+    a->stream.raw = !p->command.by_index;
+    rc = a->backend->read(a->session, p->table, cmd, p->consistency, &a->stream, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = add_rows(a, p, cmd, a->stream.source, stopped, err);
+    a->backend->park(&a->stream);
+    return rc;
+}
+
+static int read_page(struct nodei_handler *a, struct page *p, struct base_buf *out,
+                     struct base_err *err)
+{
+    const struct base_command *c = &p->command;
+    struct base_read partition, range = c->cmd;
+    bool has_partition = false, has_range = true, stopped = false;
+    int rc = BASE_OK;
+    if (c->after_pkey.len &&
+        base_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &a->arena, &partition,
+                           &has_partition, &range, &has_range) != BASE_OK)
+        return base_err_no_memory(err, "read");
+    base_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
+                    c->cmd.now_s - base_gc_grace(&p->table->options), &c->limits, out);
+    if (has_partition)
+        rc = read_part(a, p, &partition, &stopped, err);
+    if (rc == BASE_OK && has_range && !stopped && !p->writer.ended)
+        rc = read_part(a, p, &range, &stopped, err);
+    if (rc == BASE_OK && !stopped)
+        rc = base_page_finish(&p->writer, NULL, err);
+    if (rc != BASE_OK)
+        base_page_abandon(&p->writer);
+    return rc;
+}
+
+static int check_filters(struct page *p, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < p->command.index_count; i++)
+        rc = base_filter_check(&p->command.index[i], p->table, err);
+    p->command.cmd.filters = p->command.index;
+    p->command.cmd.filter_count = p->command.index_count;
+    return rc;
+}
+
+static int handle_page(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
+                       struct base_err *err)
+{
+    struct page p = {0};
+    uint8_t consistency = 0;
+    if (!base_get_u8(in, &consistency))
+        return base_err_set(err, BASE_E_CORRUPT, "read: cut off");
+    p.consistency = consistency;
+    int rc =
+        base_command_decode(base_slice(in->p, base_reader_left(in)), &a->arena, &p.command, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct base_schema *schema = node_schema(a->node);
+    p.table = base_schema_table_by_id(schema, p.command.cmd.table_id);
+    if (!p.table)
+        p.table = base_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
+    if (!p.table)
+        rc = base_err_set(err, BASE_E_STALE, "there is no such table any more");
+    if (rc == BASE_OK)
+        rc = nodei_check_consistency(p.consistency, false, err);
+    if (rc == BASE_OK)
+        rc = check_filters(&p, err);
+    if (rc == BASE_OK)
+        rc = read_page(a, &p, out, err);
+    base_schema_release(schema);
+    return rc;
+}
+
+/* Writes. */
+
+/* Validates the encoding and the number of the mutations, and sets *table to the table of the first
+ * one. */
+static int check_mutations(const struct base_schema *schema, const struct base_write *what,
+                           const struct base_table **table, struct base_err *err)
+{
+    struct base_reader in = base_reader(what->mutations);
+    struct base_mutation m;
+    size_t count = 0;
+    *table = NULL;
+    for (; base_reader_left(&in); count++) {
+        if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
+            return base_err_set(err, BASE_E_CORRUPT, "write: the mutations are damaged");
+        if (count == 0)
+            *table = base_schema_table_by_id(schema, m.table_id);
+    }
+    if (count == 0 || count != what->mutation_count)
+        return base_err_set(err, BASE_E_CORRUPT, "write: other mutations than announced");
+    return *table ? BASE_OK
+                  : base_err_set(err, BASE_E_NOTFOUND, "the table of this write was dropped");
+}
+
+static int handle_write(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
+                        struct base_err *err)
+{
+    struct base_write what = {0};
+    const struct base_table *table;
+    uint8_t consistency, flags;
+    uint64_t count;
+    if (!base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
+        !base_get_varint(in, &count) || !base_get_bytes(in, &what.condition))
+        return base_err_set(err, BASE_E_CORRUPT, "write: cut off");
+    what.consistency = consistency;
+    what.logged = flags & NODEI_WRITE_LOGGED;
+    what.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
+    what.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
+    what.mutation_count = (size_t)count;
+    what.mutations = base_slice(in->p, base_reader_left(in));
+    int rc = nodei_check_consistency(what.consistency, true, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct base_schema *schema = node_schema(a->node);
+    rc = check_mutations(schema, &what, &table, err);
+    if (rc == BASE_OK)
+        rc = a->backend->write(a->session, table, &what, flags & NODEI_WRITE_DURABLE, out, err);
+    base_schema_release(schema);
+    return rc;
+}
+
+/* Schema. */
+
+static int handle_schema(struct nodei_handler *a, struct base_buf *out, struct base_err *err)
+{
+    struct base_schema *schema = node_schema(a->node);
+    int rc = base_schema_encode(schema, out);
+    base_schema_release(schema);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "schema: %s", base_err_words(rc));
+}
+
+static int handle_change(struct nodei_handler *a, struct base_reader *in, struct base_err *err)
+{
+    struct base_change change;
+    int rc = base_change_decode(&a->arena, base_slice(in->p, base_reader_left(in)), &change, err);
+    return rc == BASE_OK ? a->backend->change(a->node, &change, err) : rc;
+}
+
+/* Administration. */
+
+/* Reads a NUL-terminated string, as node_admin() expects. Returns false if it is malformed. */
+static bool get_text(struct base_reader *in, const char **out)
+{
+    struct base_slice text;
+    if (!base_get_bytes(in, &text) || text.len == 0 || text.data[text.len - 1] != 0)
+        return false;
+    *out = (const char *)text.data;
+    return strlen(*out) + 1 == text.len;
+}
+
+static int handle_admin(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
+                        struct base_err *err)
+{
+    const char *command, *args[ADMIN_ARGS_MAX];
+    size_t count = 0;
+    bool ok = get_text(in, &command);
+    while (ok && base_reader_left(in) && (ok = count < ADMIN_ARGS_MAX))
+        ok = get_text(in, &args[count++]);
+    return ok ? node_admin(a->node, command, args, count, out, err)
+              : base_err_set(err, BASE_E_CORRUPT, "a command's arguments are damaged");
+}
+
+/* Dispatch. */
+
+static int dispatch_request(struct nodei_handler *a, struct base_slice request,
+                            struct base_buf *out, struct base_err *err)
+{
+    struct base_reader in = base_reader(request);
+    uint8_t what = 0;
+    if (!base_get_u8(&in, &what))
+        return base_err_set(err, BASE_E_CORRUPT, "an empty question");
+    switch (what) {
+    case NODEI_ASK_SCHEMA:
+        return handle_schema(a, out, err);
+    case NODEI_ASK_PAGE:
+        return handle_page(a, &in, out, err);
+    case NODEI_ASK_WRITE:
+        return handle_write(a, &in, out, err);
+    case NODEI_ASK_CHANGE:
+        return handle_change(a, &in, err);
+    case NODEI_ASK_ADMIN:
+        return handle_admin(a, &in, out, err);
+    case NODEI_ASK_TRANSACTION:
+        return nodei_handle_transaction(a, &in, out, err);
+    case NODEI_ASK_AVAILABLE:
+        return nodei_handle_available(a, &in, out, err);
+    case NODEI_ASK_TIMESTAMP:
+        nodei_timestamps_renew(a->node);
+        return BASE_OK;
+    default:
+        return base_err_set(err, BASE_E_VERSION, "question %u is not known here", what);
+    }
+}
+
+int nodei_handle_request(struct nodei_handler *a, struct base_slice request, struct base_buf *out)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    base_buf_reset(out);
+    int rc = base_buf_put_u8(out, BASE_OK);
+    if (rc != BASE_OK)
+        return rc;
+    rc = dispatch_request(a, request, out, &err);
+    base_arena_reset(&a->arena);
+    if (rc == BASE_OK)
+        return BASE_OK;
+    /* Only a failed condition has a body after the message: the current values. */
+    size_t text_len = strlen(err.text);
+    uint8_t head[1 + BASE_VARINT_LEN_MAX];
+    head[0] = (uint8_t)rc;
+    size_t head_len = (size_t)(base_put_varint(head + 1, text_len) - head);
+    size_t kept = rc == BASE_E_CONDITION ? out->len - 1 : 0;
+    rc = base_buf_reserve(out, head_len + text_len);
+    if (rc != BASE_OK)
+        return rc;
+    memmove(out->data + head_len + text_len, out->data + 1, kept);
+    memcpy(out->data, head, head_len);
+    memcpy(out->data + head_len, err.text, text_len);
+    out->len = head_len + text_len + kept;
+    return BASE_OK;
+}
+
+int nodei_handle_locally(struct node *node, const struct base_slice *parts, size_t count,
+                         struct base_buf *answer, struct base_err *err)
+{
+    struct nodei_handler handler;
+    struct base_buf request;
+    base_buf_init(&request, SIZE_MAX / 2);
+    int rc = nodei_handler_init(&handler, node, err);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        rc = base_buf_put_slice(&request, parts[i]);
+    if (rc == BASE_OK)
+        rc = nodei_handle_request(&handler, base_buf_view(&request), answer);
+    nodei_handler_fini(&handler);
+    base_buf_fini(&request);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_words(rc));
+}

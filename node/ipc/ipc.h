@@ -1,0 +1,51 @@
+/* Multi-process access to one data directory. The first process that opens the directory owns it,
+ * and other processes send their requests to that owner. See README.md. */
+#ifndef NODE_IPC_IPC_H
+#define NODE_IPC_IPC_H
+
+#include "node/core/core.h"
+
+struct node;
+struct nodei_backend;
+
+/* Creates the owner's struct nodei_shared_state in memory that other processes can map. Call it
+ * before the node's timestamps are opened. */
+BASE_MUST int nodei_share_prepare(struct node *node, struct base_err *err);
+/* Creates the owner's socket and listener thread. Clients that connect wait until
+ * nodei_share_start_accepting(), which cannot fail. */
+BASE_MUST int nodei_share_open(struct node *node, struct base_err *err);
+/* Starts accepting clients. Call it once the rest of the node is open and in use by this process's
+ * sessions. */
+void nodei_share_start_accepting(struct node *node);
+/* Disconnects all clients, waits for their threads and stops listening. Call it before closing any
+ * other part of the node. */
+void nodei_share_close(struct node *node);
+
+/* Attaches this process to the directory's owner as a client. Returns UNAVAILABLE if no owner is
+ * listening (yet, or any longer), and UNAUTHORIZED if the owner does not accept this user. Returns
+ * VERSION, CONFIG or LIMIT with the owner's message if it rejects the handshake. */
+BASE_MUST int nodei_attach(struct node *node, struct base_err *err);
+/* Makes a reader use its secondary instance, which is loaded or brought up to date. Returns BUSY if
+ * concurrent writes prevent a consistent state, or the error of reading the files. */
+BASE_MUST int nodei_attach_to_files(struct node *node, struct base_err *err);
+/* Stops using the secondary instance, if there is one, and frees its memory. */
+void nodei_detach_from_files(struct node *node);
+/* Fetches the schema after attaching, unless the node already has one. The caller must not hold
+ * node->owner_lock, because the request takes it to find a new owner if the current one has
+ * exited. */
+BASE_MUST int nodei_attach_schema(struct node *node, struct base_err *err);
+/* Closes the connections to the owner and frees the client state. No request may be in flight. */
+void nodei_detach(struct node *node);
+extern const struct nodei_backend nodei_backend_attached;
+/* Asks the owner to release the directory, which it does shortly after this returns. Returns BUSY
+ * with the reason if it cannot. Other errors are as for nodei_attach(). */
+BASE_MUST int nodei_share_request_takeover(struct node *node, struct base_err *err);
+/* Switches the node to the client backend, so that its sessions send requests to whichever process
+ * owns the directory next. An owner calls this when it releases the directory. Returns NOMEM on
+ * failure. */
+BASE_MUST int nodei_share_become_client(struct node *node);
+
+/* Handles one phase of fork(). The lists that the child will traverse are locked during the fork.
+ * The child then closes its copies of the sockets and becomes a client of the owner. */
+void nodei_share_fork(struct node *node, enum nodei_fork_phase phase);
+#endif

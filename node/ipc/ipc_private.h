@@ -1,0 +1,117 @@
+/* The IPC protocol between a data directory's owner and its clients, and the declarations that both
+ * sides share. See "Requests" in README.md. */
+#ifndef NODE_IPC_IPC_PRIVATE_H
+#define NODE_IPC_IPC_PRIVATE_H
+
+#include "base/arena.h"
+#include "node/core/core.h"
+#include "node/ipc/ipc.h"
+#include "node/session/backend.h"
+
+#define NODEI_SHARE_VERSION 1 /* covers the handshake, requests and responses */
+#define NODEI_SHARE_SOCKET "socket"
+#define NODEI_SHARE_CONNECTIONS_MAX 200u /* connections per client process */
+/* Page limits: about as much as a scan consumes while the owner produces the next page. */
+#define NODEI_SHARE_PAGE_ROWS 4000u
+#define NODEI_SHARE_PAGE_BYTES ((uint64_t)128 << 10)
+
+/* The first byte of a request. A response consists of a BASE_E_* code (one byte), an error message
+ * (varint length, bytes) unless the code is OK, and a body. The comments below give the format as
+ * "request -> response body". */
+enum nodei_ipc_request {
+    NODEI_ASK_SCHEMA = 1, /* empty -> output of base_schema_encode() */
+    NODEI_ASK_PAGE,       /* consistency u8, encoded base_command -> a page (base/page/page.h) */
+    /* consistency u8, flags u8, count varint, condition (varint length, bytes), mutations -> the
+     * current values if the code is CONDITION, otherwise empty */
+    NODEI_ASK_WRITE,
+    NODEI_ASK_CHANGE, /* output of base_change_encode() -> empty */
+    NODEI_ASK_ADMIN,  /* command and arguments, each as varint length, bytes, NUL -> JSON */
+    /* empty -> empty; extends the timestamp limit to cover the timestamps issued */
+    NODEI_ASK_TIMESTAMP,
+    NODEI_ASK_TRANSACTION, /* see transact.c */
+    /* consistency u8, all_partitions u8, table id, partition key -> all_partitions u8,
+     * cluster_size_max varint (struct nodei_availability) */
+    NODEI_ASK_AVAILABLE,
+};
+enum {
+    NODEI_WRITE_LOGGED = 1,
+    NODEI_WRITE_DURABLE = 2,
+    NODEI_WRITE_LOCAL_SERIAL = 4,
+    NODEI_WRITE_KEEPS_TIMESTAMPS = 8
+};
+
+/* Header of the handshake message that each side sends on the socket. It is followed by `text_len`
+ * bytes: the client's options, or the owner's error message. */
+struct nodei_handshake {
+    uint32_t magic, version;
+    uint32_t attach_mode; /* from the client: enum nodei_attach_mode */
+    uint32_t rc;          /* from the owner: BASE_E_* */
+    uint32_t text_len;
+};
+enum nodei_attach_mode { NODEI_ATTACH_AS_CLIENT, NODEI_ATTACH_TAKE_OVER };
+#define NODEI_HANDSHAKE_MAGIC UINT32_C(0x52474c54) /* "TLGR" */
+#define NODEI_HANDSHAKE_TEXT_MAX 16384u
+
+/* State for handling requests, used by a single thread. (handlers.c) */
+struct nodei_handler {
+    struct node *node;
+    struct node_session *session;
+    struct nodei_stream stream;
+    const struct nodei_backend *backend; /* the backend that `stream` belongs to */
+    struct base_arena arena;
+};
+BASE_MUST int nodei_handler_init(struct nodei_handler *a, struct node *node, struct base_err *err);
+void nodei_handler_fini(struct nodei_handler *a);
+/* Handles one untrusted request and replaces the contents of `out` with the complete response. A
+ * failure of the request is encoded in the response. Returns NOMEM if no response could be
+ * built. */
+BASE_MUST int nodei_handle_request(struct nodei_handler *a, struct base_slice question,
+                                   struct base_buf *out);
+
+/* Handles the request that consists of `parts` on a node in this process. */
+BASE_MUST int nodei_handle_locally(struct node *node, const struct base_slice *parts, size_t count,
+                                   struct base_buf *answer, struct base_err *err);
+
+/* The secondary instance of a reader (secondary.c). All but _free are thread-safe. `reader`
+ * supplies the directory and the settings, and must outlive the instance. */
+struct nodei_secondary;
+struct nodei_secondary *nodei_secondary_new(void); /* not loaded; NULL if out of memory */
+void nodei_secondary_free(struct nodei_secondary *s);
+void nodei_secondary_unload(struct nodei_secondary *s);
+BASE_MUST int nodei_secondary_refresh(struct nodei_secondary *s, const struct node *reader,
+                                      struct base_err *err);
+/* Returns its schema epoch, or NODEI_EPOCH_UNKNOWN if it is not loaded or the catalog changed. */
+uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s);
+/* Refreshes the instance and handles a request on it. */
+BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,
+                                     const struct base_slice *parts, size_t count,
+                                     struct base_buf *answer, struct base_err *err);
+
+/* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
+bool nodei_share_admits(const struct node *node, uid_t server, uid_t client);
+
+/* Sends a request to the owner and waits for the complete response. *body points into `answer`. If
+ * the owner exits while it has the request, resends it to the next owner when `again` is set, and
+ * returns UNKNOWN otherwise. `session` is checked for interrupts and may be NULL. (client.c) */
+BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
+                               const struct base_slice *parts, size_t count, bool again,
+                               struct base_buf *answer, struct base_slice *body,
+                               struct base_err *err);
+/* The owner's and the client's side of nodei_backend.transact. (transact.c) */
+BASE_MUST int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in,
+                                       struct base_buf *out, struct base_err *err);
+BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct base_transaction *what,
+                                      struct base_err *err);
+
+/* The owner's and the client's side of nodei_backend.check_available. (availability.c) */
+BASE_MUST int nodei_handle_available(struct nodei_handler *a, struct base_reader *in,
+                                     struct base_buf *out, struct base_err *err);
+BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
+                                             const struct base_table *table, struct base_slice pkey,
+                                             int consistency, struct nodei_availability *out,
+                                             struct base_err *err);
+
+/* Performs the owner's part of nodei_share_fork(). (owner.c) */
+void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase);
+
+#endif

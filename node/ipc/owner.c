@@ -1,0 +1,587 @@
+/* IPC server of the process that owns a data directory. Each client connection on DIR/socket gets a
+ * channel and a thread that serves it.
+ *
+ * With one thread per channel, a stopped, slow or greedy client delays only itself, and the kernel
+ * shares out the CPUs. One more thread accepts connections and detects disconnects. All threads
+ * sleep without a timeout while idle, unless the listener has to write heartbeats to the directory
+ * lock.
+ *
+ * Invariants:
+ *  1. A client is in the list from accept() until its thread ends. Its channel exists from the
+ *     handshake until then.
+ *  2. Only processes of this user, of the directory's owner and of root are accepted.
+ *  3. A forked child keeps none of these sockets. Otherwise clients would not notice the exit of
+ *     its parent. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "config.h"
+#include "lsm/lsm.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/ipc/channel.h"
+#include "node/ipc/ipc_private.h"
+#include "node/os/os.h"
+
+enum { STACK_SIZE = 512 * 1024, EVENTS = 16 };
+#define CLIENTS_MAX 1000u
+#define HANDSHAKE_TIMEOUT_S 5
+#define READS_POLL_US 10000
+#define READS_POLLS_MAX 200
+#define ACCEPT_RETRY_US 10000        /* delay before retrying accept() when out of descriptors */
+#define KEEP_BYTES ((size_t)1 << 20) /* larger buffers are freed after each request */
+
+struct client_conn {
+    struct nodei_sharing *sharing;
+    struct client_conn *next, **prev;
+    pid_t pid;
+    int socket; /* -1 once the channel owns it */
+    bool has_channel;
+    struct nodei_channel channel;
+};
+
+struct nodei_sharing {
+    struct node *node;
+    /* previous server, whose thread is releasing or has released the directory */
+    struct nodei_sharing *older;
+    int listener, epoll, stop; /* `stop` is an eventfd */
+    pthread_t thread;
+    bool thread_started;
+    atomic_bool closing;
+    atomic_bool wanted; /* a daemon has asked to take over the directory */
+    pthread_mutex_t mutex;
+    pthread_cond_t left; /* signaled when a client leaves the list */
+    struct client_conn *clients;
+    unsigned count;
+};
+
+static int failed(struct base_err *err, const char *what)
+{
+    int errnum = errno;
+    char text[128];
+    return base_err_set(err, base_err_from_errno(errnum), "%s: %s", what,
+                        strerror_r(errnum, text, sizeof text));
+}
+
+/* Shared state. */
+
+int nodei_share_prepare(struct node *node, struct base_err *err)
+{
+    if (node->temporary || node->shared_state != &node->own_shared_state)
+        return BASE_OK; /* nothing to share, or already mapped before a takeover */
+    int fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (fd < 0)
+        return failed(err, "shared memory");
+    void *at = MAP_FAILED;
+    if (fallocate(fd, 0, 0, (off_t)sizeof(struct nodei_shared_state)) == 0 &&
+        fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) == 0)
+        at = mmap(NULL, sizeof(struct nodei_shared_state), PROT_READ | PROT_WRITE, MAP_SHARED, fd,
+                  0);
+    if (at == MAP_FAILED) {
+        int rc = failed(err, "shared memory");
+        close(fd);
+        return rc;
+    }
+    node->shared_state = at;
+    node->shared_state_fd = fd;
+    return BASE_OK;
+}
+
+/* Handshake. */
+
+static bool read_all(int fd, void *to, size_t len)
+{
+    for (size_t at = 0; at < len;) {
+        ssize_t n = recv(fd, (uint8_t *)to + at, len - at, 0);
+        if (n <= 0 && !(n < 0 && errno == EINTR))
+            return false;
+        at += n > 0 ? (size_t)n : 0;
+    }
+    return true;
+}
+
+/* Checks that the client's options agree with the owner's settings. `options` is a sequence of
+ * NUL-terminated name=value strings. */
+static int check_options(const struct node *node, struct base_slice options, struct base_err *err)
+{
+    struct nodei_settings wanted = node->settings;
+    int rc = BASE_OK;
+    for (size_t at = 0; rc == BASE_OK && at < options.len;) {
+        const char *name = (const char *)options.data + at;
+        size_t len = strnlen(name, options.len - at);
+        char copy[2048];
+        if (len == options.len - at || len >= sizeof copy)
+            return base_err_set(err, BASE_E_CORRUPT, "the options are damaged");
+        memcpy(copy, name, len + 1);
+        char *value = strchr(copy, '=');
+        if (!value)
+            return base_err_set(err, BASE_E_CORRUPT, "the options are damaged");
+        *value++ = 0;
+        rc = nodei_settings_set(&wanted, copy, value, err);
+        at += len + 1;
+    }
+    return rc == BASE_OK ? nodei_settings_check_equal(&node->settings, &wanted, err) : rc;
+}
+
+/* Returns OK if the directory can be released, and BUSY if this process is a cluster node or reads
+ * are still open after 2 s. The wait runs on the requesting client's thread, so it blocks no other
+ * client. */
+static int check_can_release(struct node *node, struct base_err *err)
+{
+    struct lsm_stats stats = {0};
+    if (node->cluster)
+        return base_err_set(err, BASE_E_BUSY, "process %ld serves it as a node at %s",
+                            (long)getpid(), nodei_cluster_address(node));
+    for (int i = 0; i < READS_POLLS_MAX; i++) {
+        pthread_rwlock_rdlock(&node->owner_lock);
+        if (node->store)
+            lsm_get_stats(node->store, &stats);
+        pthread_rwlock_unlock(&node->owner_lock);
+        if (stats.open_reads == 0)
+            return BASE_OK;
+        usleep(READS_POLL_US);
+    }
+    return base_err_set(err, BASE_E_BUSY,
+                        "process %ld owns it, and statements that read are open there: finish or "
+                        "reset them",
+                        (long)getpid());
+}
+
+static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode *attach_mode,
+                             struct base_err *err)
+{
+    struct nodei_handshake handshake;
+    uint8_t text[NODEI_HANDSHAKE_TEXT_MAX];
+    if (!read_all(v->socket, &handshake, sizeof handshake)) /* the client may simply retry */
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the handshake timed out or the owner is closing");
+    if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||
+        !read_all(v->socket, text, handshake.text_len))
+        return base_err_set(err, BASE_E_CORRUPT, "the greeting is none");
+    if (handshake.version != NODEI_SHARE_VERSION)
+        return base_err_set(err, BASE_E_VERSION,
+                            "process %ld, which owns the directory, has another version of the "
+                            "library (%s; shares by version %u, not %u): use one version",
+                            (long)getpid(), PACKAGE_VERSION, NODEI_SHARE_VERSION,
+                            handshake.version);
+    *attach_mode = (enum nodei_attach_mode)handshake.attach_mode;
+    if (*attach_mode == NODEI_ATTACH_TAKE_OVER)
+        return check_can_release(v->sharing->node, err);
+    return check_options(v->sharing->node, base_slice(text, handshake.text_len), err);
+}
+
+/* Sends the handshake response. On success it passes `fds`, the memory of the channel and of the
+ * shared state, if there is a channel. */
+static bool send_handshake(int socket, int rc, const struct base_err *err, const int fds[2])
+{
+    struct nodei_handshake handshake = {.magic = NODEI_HANDSHAKE_MAGIC,
+                                        .version = NODEI_SHARE_VERSION,
+                                        .rc = (uint32_t)rc,
+                                        .text_len = rc ? (uint32_t)strlen(base_err_text(err)) : 0};
+    struct iovec parts[2] = {{&handshake, sizeof handshake},
+                             {(void *)base_err_text(err), handshake.text_len}};
+    union {
+        char bytes[CMSG_SPACE(2 * sizeof(int))];
+        struct cmsghdr align;
+    } control = {{0}};
+    struct msghdr message = {.msg_iov = parts, .msg_iovlen = rc ? 2 : 1};
+    if (!rc && fds[0] >= 0) {
+        message.msg_control = control.bytes;
+        message.msg_controllen = sizeof control.bytes;
+        struct cmsghdr *head = CMSG_FIRSTHDR(&message);
+        head->cmsg_level = SOL_SOCKET;
+        head->cmsg_type = SCM_RIGHTS;
+        head->cmsg_len = CMSG_LEN(2 * sizeof(int));
+        memcpy(CMSG_DATA(head), fds, 2 * sizeof(int));
+    }
+    return sendmsg(socket, &message, MSG_NOSIGNAL) ==
+           (ssize_t)(sizeof handshake + handshake.text_len);
+}
+
+/* Wakes the listener thread, which releases the directory if that was requested and then exits. */
+static void wake_listener(const struct nodei_sharing *sharing)
+{
+    const uint64_t one = 1;
+    ssize_t n = write(sharing->stop, &one, sizeof one);
+    BASE_ASSERT(n == sizeof one);
+}
+
+static bool do_handshake(struct client_conn *v, int refused, struct base_err *err)
+{
+    struct nodei_sharing *sharing = v->sharing;
+    const struct timeval timeout = {.tv_sec = HANDSHAKE_TIMEOUT_S};
+    int fds[2] = {-1, sharing->node->shared_state_fd};
+    (void)setsockopt(v->socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    (void)setsockopt(v->socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+    struct nodei_channel channel = {.socket = -1};
+    enum nodei_attach_mode attach_mode = NODEI_ATTACH_AS_CLIENT;
+    int rc = refused ? refused : receive_handshake(v, &attach_mode, err);
+    if (rc == BASE_OK && attach_mode == NODEI_ATTACH_AS_CLIENT &&
+        nodei_channel_make(&channel, &fds[0], err) != BASE_OK) /* a retry may succeed */
+        rc = base_err_wrap(err, BASE_E_LIMIT, "process %ld, which owns the directory",
+                           (long)getpid());
+    bool sent = send_handshake(v->socket, rc, err, fds);
+    if (rc == BASE_OK && attach_mode == NODEI_ATTACH_TAKE_OVER) {
+        atomic_store(&sharing->wanted, true);
+        wake_listener(sharing);
+        return false;
+    }
+    if (fds[0] >= 0)
+        close(fds[0]);
+    if (rc != BASE_OK || !sent) {
+        if (channel.area)
+            nodei_channel_fini(&channel);
+        return false;
+    }
+    pthread_mutex_lock(&sharing->mutex);
+    channel.socket = v->socket;
+    v->socket = -1;
+    v->channel = channel;
+    v->has_channel = true;
+    struct epoll_event event = {.events = EPOLLRDHUP | EPOLLONESHOT, .data.ptr = v};
+    bool watched = epoll_ctl(sharing->epoll, EPOLL_CTL_ADD, channel.socket, &event) == 0;
+    /* A request that was already sent is either answered or rejected. */
+    if (!watched || sharing->closing)
+        nodei_channel_hang_up(&v->channel);
+    pthread_mutex_unlock(&sharing->mutex);
+    return true;
+}
+
+/* Serving requests. */
+
+static void serve_requests(struct client_conn *v)
+{
+    struct nodei_handler handler;
+    struct base_buf request, answer;
+    struct base_err err = {0};
+    base_buf_init(&request, (size_t)1 << 30);
+    base_buf_init(&answer, (size_t)1 << 30);
+    int rc = nodei_handler_init(&handler, v->sharing->node, &err);
+    while (rc == BASE_OK) {
+        base_buf_reset(&request);
+        rc = nodei_channel_receive(&v->channel, &request, NULL, &err);
+        if (rc == BASE_OK)
+            rc = nodei_handle_request(&handler, base_buf_view(&request), &answer);
+        struct base_slice all = base_buf_view(&answer);
+        if (rc == BASE_OK)
+            rc = nodei_channel_send(&v->channel, &all, 1, NULL, &err);
+        if (request.cap > KEEP_BYTES)
+            base_buf_fini(&request);
+        if (answer.cap > KEEP_BYTES)
+            base_buf_fini(&answer);
+    }
+    nodei_handler_fini(&handler);
+    base_buf_fini(&request);
+    base_buf_fini(&answer);
+}
+
+static void remove_client(struct client_conn *v)
+{
+    struct nodei_sharing *sharing = v->sharing;
+    pthread_mutex_lock(&sharing->mutex);
+    *v->prev = v->next;
+    if (v->next)
+        v->next->prev = v->prev;
+    sharing->count--;
+    if (v->has_channel) /* closing the socket also removes it from the epoll set */
+        nodei_channel_fini(&v->channel);
+    if (v->socket >= 0)
+        close(v->socket);
+    pthread_cond_signal(&sharing->left);
+    pthread_mutex_unlock(&sharing->mutex);
+    free(v);
+}
+
+static void *run_client_thread(void *ctx)
+{
+    struct client_conn *v = ctx;
+    struct base_err err = {0};
+    if (do_handshake(v, BASE_OK, &err))
+        serve_requests(v);
+    remove_client(v);
+    return NULL;
+}
+
+/* Accepting and disconnecting clients. */
+
+bool nodei_share_admits(const struct node *node, uid_t server, uid_t client)
+{
+    struct stat dir;
+    return client == server || client == 0 || (stat(node->dir, &dir) == 0 && client == dir.st_uid);
+}
+
+static int check_client_limits(const struct nodei_sharing *sharing, pid_t pid, struct base_err *err)
+{
+    unsigned own = 0;
+    for (const struct client_conn *v = sharing->clients; v; v = v->next)
+        own += v->pid == pid;
+    if (own < NODEI_SHARE_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_LIMIT,
+                        "the directory's owner, process %ld, serves %u connections, %u of them of "
+                        "process %ld: at most %u, of one process %u",
+                        (long)getpid(), sharing->count, own, (long)pid, CLIENTS_MAX,
+                        NODEI_SHARE_CONNECTIONS_MAX);
+}
+
+/* Accepts a connection and adds it to the list. Returns NULL on failure or for an unauthorized
+ * user, and sets *refused if a connection limit is reached. The caller holds the mutex, so that a
+ * concurrently forked child finds the socket in the list and closes it. */
+static struct client_conn *accept_client(struct nodei_sharing *sharing, int *refused,
+                                         struct base_err *err)
+{
+    struct ucred who = {.pid = 0};
+    socklen_t len = sizeof who;
+    int socket = accept4(sharing->listener, NULL, NULL, SOCK_CLOEXEC);
+    *refused = BASE_OK;
+    if (socket < 0) { /* the connection stays pending, so epoll reports it again at once */
+        if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
+            usleep(ACCEPT_RETRY_US);
+        return NULL;
+    }
+    struct client_conn *v = calloc(1, sizeof *v);
+    if (!v || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &len) != 0 ||
+        !nodei_share_admits(sharing->node, geteuid(), who.uid)) {
+        close(socket);
+        free(v);
+        return NULL;
+    }
+    *v = (struct client_conn){.sharing = sharing, .pid = who.pid, .socket = socket};
+    *refused = check_client_limits(sharing, who.pid, err);
+    v->prev = &sharing->clients;
+    v->next = sharing->clients;
+    if (v->next)
+        v->next->prev = &v->next;
+    sharing->clients = v;
+    sharing->count++;
+    return v;
+}
+
+static void start_client(struct nodei_sharing *sharing)
+{
+    struct base_err err = {0};
+    int rc;
+    pthread_mutex_lock(&sharing->mutex);
+    struct client_conn *v = accept_client(sharing, &rc, &err);
+    pthread_mutex_unlock(&sharing->mutex);
+    if (!v)
+        return;
+    pthread_t thread;
+    if (rc == BASE_OK &&
+        nodei_thread_start(&thread, "ringlet-visit", STACK_SIZE, run_client_thread, v) == 0) {
+        pthread_detach(thread);
+        return;
+    }
+    if (rc != BASE_OK)
+        (void)do_handshake(v, rc, &err);
+    remove_client(v);
+}
+
+/* Hangs up the channel of a client that has disconnected, to wake its thread. That thread may
+ * already have ended and freed `who`, so the pointer is looked up in the list first. */
+static void hang_up(struct nodei_sharing *sharing, const void *who)
+{
+    pthread_mutex_lock(&sharing->mutex);
+    for (struct client_conn *v = sharing->clients; v; v = v->next)
+        if (v == who && v->has_channel)
+            nodei_channel_hang_up(&v->channel);
+    pthread_mutex_unlock(&sharing->mutex);
+}
+
+/* Disconnects all clients, waits for their threads to finish, and closes the listening socket. */
+static void disconnect_all(struct nodei_sharing *sharing)
+{
+    pthread_mutex_lock(&sharing->mutex);
+    atomic_store(&sharing->closing, true);
+    for (struct client_conn *v = sharing->clients; v; v = v->next) {
+        if (v->has_channel)
+            nodei_channel_hang_up(&v->channel);
+        else /* Abort a pending handshake. A completed one may still be followed by a request. */
+            (void)shutdown(v->socket, SHUT_RD);
+    }
+    while (sharing->count)
+        pthread_cond_wait(&sharing->left, &sharing->mutex);
+    pthread_mutex_unlock(&sharing->mutex);
+    if (sharing->listener >= 0)
+        close(sharing->listener);
+    sharing->listener = -1;
+}
+
+/* Releases the directory. This is the listener thread's last action; if the process remains the
+ * owner, a new listener thread is started. */
+static void release_directory(struct nodei_sharing *sharing)
+{
+    disconnect_all(sharing);
+    sharing->node->life->yield(sharing->node);
+}
+
+static void *run_listener(void *ctx)
+{
+    struct nodei_sharing *sharing = ctx;
+    struct epoll_event events[EVENTS];
+    const bool far = nodei_dirlock_is_remote(sharing->node->dir);
+    for (;;) {
+        int n = epoll_wait(sharing->epoll, events, EVENTS, far ? NODEI_BEAT_MS / 2 : -1);
+        if (far && !nodei_dirlock_heartbeat(sharing->node->lock_fd))
+            base_logf(sharing->node->log, BASE_LOG_ERROR,
+                      "%s was taken by a process of another kernel while this one was stopped: end "
+                      "this process",
+                      sharing->node->dir);
+        for (int i = 0; i < n; i++) {
+            if (events[i].data.ptr == &sharing->stop) {
+                if (atomic_load(&sharing->wanted) && !atomic_load(&sharing->closing))
+                    release_directory(sharing);
+                return NULL;
+            }
+            if (events[i].data.ptr == &sharing->listener)
+                start_client(sharing);
+            else
+                hang_up(sharing, events[i].data.ptr);
+        }
+    }
+}
+
+/* Opening and closing. */
+
+/* Creates the listening socket. This process holds the directory's lock, so an existing socket is
+ * stale and is removed. */
+static int make_listener(struct nodei_sharing *sharing, struct base_err *err)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int dir;
+    int rc = nodei_open_directory(sharing->node->dir, O_RDONLY, &dir, err);
+    if (rc != BASE_OK)
+        return rc;
+    /* The directory's own path may not fit into the 107 bytes of an address. */
+    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_SHARE_SOCKET,
+             dir);
+    (void)unlinkat(dir, NODEI_SHARE_SOCKET, 0);
+    sharing->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (sharing->listener < 0 ||
+        bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
+        listen(sharing->listener, 128) != 0)
+        rc = failed(err, "listen on " NODEI_SHARE_SOCKET);
+    else
+        nodei_share_socket_with_owner(dir, NODEI_SHARE_SOCKET);
+    close(dir);
+    return rc;
+}
+
+static int watch(const struct nodei_sharing *sharing, int operation, const int *fd, uint32_t events)
+{
+    struct epoll_event event = {.events = events, .data.ptr = (void *)fd};
+    return epoll_ctl(sharing->epoll, operation, *fd, &event);
+}
+
+static void sharing_free(struct nodei_sharing *sharing)
+{
+    if (sharing->thread_started) {
+        wake_listener(sharing);
+        pthread_join(sharing->thread, NULL);
+    }
+    disconnect_all(sharing);
+    const int fds[] = {sharing->epoll, sharing->stop};
+    for (size_t i = 0; i < BASE_COUNT(fds); i++)
+        if (fds[i] >= 0)
+            close(fds[i]);
+    pthread_mutex_destroy(&sharing->mutex);
+    pthread_cond_destroy(&sharing->left);
+    free(sharing);
+}
+
+static int sharing_new(struct node *node, struct nodei_sharing **out, struct base_err *err)
+{
+    struct nodei_sharing *sharing = calloc(1, sizeof *sharing);
+    *out = NULL;
+    if (!sharing)
+        return base_err_no_memory(err, "share the directory");
+    *sharing = (struct nodei_sharing){.node = node, .listener = -1, .epoll = -1, .stop = -1};
+    pthread_mutex_init(&sharing->mutex, NULL);
+    pthread_cond_init(&sharing->left, NULL);
+    int rc = make_listener(sharing, err);
+    if (rc == BASE_OK) {
+        sharing->epoll = epoll_create1(EPOLL_CLOEXEC);
+        sharing->stop = eventfd(0, EFD_CLOEXEC);
+        if (sharing->epoll < 0 || sharing->stop < 0 ||
+            watch(sharing, EPOLL_CTL_ADD, &sharing->listener, 0) != 0 ||
+            watch(sharing, EPOLL_CTL_ADD, &sharing->stop, EPOLLIN) != 0)
+            rc = failed(err, "epoll");
+    }
+    if (rc == BASE_OK) {
+        rc = nodei_thread_start(&sharing->thread, "ringlet-share", STACK_SIZE, run_listener,
+                                sharing) == 0
+                 ? BASE_OK
+                 : BASE_E_NOMEM;
+        sharing->thread_started = rc == BASE_OK;
+        if (rc != BASE_OK)
+            base_err_set(err, rc, "no thread could be started");
+    }
+    if (rc == BASE_OK)
+        *out = sharing;
+    else
+        sharing_free(sharing);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "share the directory");
+}
+
+int nodei_share_open(struct node *node, struct base_err *err)
+{
+    struct nodei_sharing *older = node->sharing, *sharing;
+    if (node->temporary)
+        return BASE_OK;
+    if (older && !pthread_equal(older->thread, pthread_self())) {
+        nodei_share_close(node);
+        older = NULL;
+    }
+    int rc = sharing_new(node, &sharing, err);
+    if (rc != BASE_OK)
+        return rc;
+    sharing->older = older;
+    node->sharing = sharing;
+    return BASE_OK;
+}
+
+void nodei_share_start_accepting(struct node *node)
+{
+    if (node->sharing) {
+        int rc = watch(node->sharing, EPOLL_CTL_MOD, &node->sharing->listener, EPOLLIN);
+        BASE_ASSERT(rc == 0);
+    }
+}
+
+void nodei_share_close(struct node *node)
+{
+    for (struct nodei_sharing *sharing; (sharing = node->sharing) != NULL;) {
+        struct nodei_sharing *older = sharing->older;
+        sharing_free(sharing);
+        node->sharing = older;
+    }
+}
+
+void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase)
+{
+    struct nodei_sharing *sharing = node->sharing;
+    if (!sharing)
+        return;
+    if (phase == NODEI_FORK_BEFORE) {
+        pthread_mutex_lock(&sharing->mutex);
+        return;
+    }
+    pthread_mutex_unlock(&sharing->mutex);
+    if (phase == NODEI_FORK_PARENT)
+        return;
+    const int fds[] = {sharing->listener, sharing->epoll, sharing->stop};
+    for (size_t i = 0; i < BASE_COUNT(fds); i++)
+        close(fds[i]);
+    for (const struct client_conn *v = sharing->clients; v; v = v->next)
+        close(v->has_channel ? v->channel.socket : v->socket);
+    node->sharing = NULL;
+}

@@ -1,0 +1,297 @@
+/* Secondary instance: a private, read-only node on the files of a data directory, comparable to
+ * RocksDB's secondary instance. It handles the requests of a reader when no owner serves it.
+ * docs/decisions/0041 explains why its results are consistent although it takes no lock.
+ *
+ * Invariants:
+ *  1. All file access goes through nodei_read_only_fs, which refuses every change.
+ *  2. Requests are handled under `lock`. Loading and catching up hold it exclusively, so a request
+ *     never sees part of a transaction and no read is open when the store is closed.
+ *  3. `is_idle` means that no process held the directory's lock after `head` was read. The files
+ *     then cannot change before the catalog does. */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/fs.h"
+#include "catalog/lmdb_file.h"
+#include "lsm/fence.h"
+#include "lsm/lsm.h"
+#include "node/core/core.h"
+#include "node/core/progress.h"
+#include "node/ipc/ipc_private.h"
+#include "node/os/os.h"
+#include "node/session/session.h"
+#include "ring/members.h"
+
+#define LOAD_TIMEOUT_NS UINT64_C(10000000000)
+#define LOAD_RETRY_US 2000
+
+struct nodei_secondary {
+    pthread_rwlock_t lock;
+    struct node *node; /* NULL if not loaded */
+    struct base_file *catalog_file;
+    struct cat_file_head head; /* the catalog's head before loading */
+    bool is_idle;
+    char catalog_path[NODEI_PATH_LEN_MAX];
+    struct stat catalog_stat; /* identifies the file that was opened */
+};
+
+struct nodei_secondary *nodei_secondary_new(void)
+{
+    struct nodei_secondary *s = calloc(1, sizeof *s);
+    if (s)
+        pthread_rwlock_init(&s->lock, NULL);
+    return s;
+}
+
+static void unload(struct nodei_secondary *s)
+{
+    struct node *node = s->node;
+    base_file_close(s->catalog_file);
+    s->catalog_file = NULL;
+    s->node = NULL;
+    if (!node)
+        return;
+    int rc = lsm_close(node->store, UINT64_MAX, NULL);
+    BASE_ASSERT(rc != BASE_E_BUSY);
+    if (node->executor)
+        node_executor_close(node->executor);
+    if (node->catalog)
+        cat_close(node->catalog);
+    nodei_schema_close(node);
+    nodei_destroy_locks(node);
+    free(node);
+}
+
+void nodei_secondary_unload(struct nodei_secondary *s)
+{
+    pthread_rwlock_wrlock(&s->lock);
+    unload(s);
+    pthread_rwlock_unlock(&s->lock);
+}
+
+void nodei_secondary_free(struct nodei_secondary *s)
+{
+    unload(s);
+    pthread_rwlock_destroy(&s->lock);
+    free(s);
+}
+
+/* Loading. */
+
+static struct node *new_node(const struct node *reader)
+{
+    struct node *node = calloc(1, sizeof *node);
+    if (!node)
+        return NULL;
+    node->is_secondary = true;
+    node->dir = reader->dir; /* borrowed */
+    node->lock_fd = node->shared_state_fd = -1;
+    node->settings = reader->settings;
+    node->cql_limits = reader->cql_limits;
+    node->log = reader->log;
+    node->fs = nodei_read_only_fs();
+    nodei_clocks_init(node);
+    node->random = reader->random;
+    node->started = reader->started;
+    node->shared_state = &node->own_shared_state;
+    node->backend = &nodei_backend_store;
+    atomic_store(&node->own_shared_state.limit_us, INT64_MAX); /* no timestamp is ever stored */
+    nodei_init_locks(node);
+    return node;
+}
+
+static int open_catalog(struct nodei_secondary *s, struct base_err *err)
+{
+    struct node *node = s->node;
+    char *path = s->catalog_path;
+    bool is_locked = true;
+    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/catalog/data.mdb", node->dir) >= NODEI_PATH_LEN_MAX)
+        return base_err_set(err, BASE_E_LIMIT, "the path is too long");
+    if (stat(path, &s->catalog_stat) != 0) /* opening the file reports the cause */
+        s->catalog_stat = (struct stat){0};
+    int rc = base_fs_open(node->fs, path, BASE_OPEN_READ, &s->catalog_file, err);
+    if (rc == BASE_OK)
+        rc = cat_file_read_head(s->catalog_file, path, &s->head, err);
+    int tested = nodei_dirlock_test(node->dir, &is_locked, rc == BASE_OK ? err : NULL);
+    s->is_idle = !is_locked;
+    if (rc == BASE_OK)
+        rc = tested;
+    if (rc == BASE_OK)
+        rc = cat_open_file(node->fs, path, &node->catalog, err);
+    if (rc == BASE_OK)
+        rc = cat_identity_get(node->catalog, &node->identity, err);
+    if (rc == BASE_OK)
+        memcpy(node->settings.cluster_name, node->identity.cluster_name,
+               sizeof node->identity.cluster_name);
+    return rc == BASE_OK ? nodei_versions_check(node, err) : rc;
+}
+
+static int check_standalone(struct node *node, struct base_err *err)
+{
+    struct ring_state *ring;
+    int rc = nodei_ring_load(node, &ring, err);
+    if (rc == BASE_OK && ring && ring->member_count > 1)
+        rc = base_err_set(err, BASE_E_CONFIG,
+                          "the directory belongs to a member of cluster \"%s\" and holds only a "
+                          "part of its data: read through the cluster with ringlet_connect",
+                          node->identity.cluster_name);
+    ring_state_release(ring);
+    return rc;
+}
+
+static int open_store(struct node *node, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct lsm_options options;
+    snprintf(path, sizeof path, "%s/store", node->dir);
+    int rc = node_executor_open(&node->executor, err); /* it gets no job, so it starts no thread */
+    if (rc != BASE_OK)
+        return rc;
+    nodei_store_options_init(node, path, &options);
+    options.read_only = true;
+    const uint64_t log_end = nodei_progress_read(node).log_end; /* before segments are listed */
+    rc = lsm_open(&options, &node->store, err);
+    if (rc == BASE_OK)
+        lsm_expect_log_end(node->store, log_end);
+    return rc;
+}
+
+static bool has_catalog_changed(const struct nodei_secondary *s)
+{
+    return cat_file_has_changed(s->catalog_file, &s->head);
+}
+
+/* Returns an error if the loaded catalog is no longer the file at its path, as after a restore from
+ * a backup. Loading again would not be enough: the reader has cached a schema, and the epochs of
+ * the new directory say nothing about it. */
+static int check_not_replaced(const struct nodei_secondary *s, struct base_err *err)
+{
+    struct stat now;
+    if (!s->node)
+        return BASE_OK;
+    const bool is_replaced =
+        stat(s->catalog_path, &now) == 0
+            ? now.st_dev != s->catalog_stat.st_dev || now.st_ino != s->catalog_stat.st_ino
+            : errno == ENOENT;
+    if (!is_replaced)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_IO,
+                        "cannot read data directory %s: it was replaced or removed after it was "
+                        "opened; close this process's connections to it and open them again",
+                        s->node->dir);
+}
+
+/* Returns true only if a writer has committed since `head` was read. has_catalog_changed is also
+ * true for a file that is truncated or unreadable. */
+static bool has_newer_commit(const struct nodei_secondary *s)
+{
+    struct cat_file_head now;
+    return cat_file_read_head(s->catalog_file, s->catalog_path, &now, NULL) == BASE_OK &&
+           now.transaction > s->head.transaction;
+}
+
+/* Makes one attempt to load the instance. Sets *retry if a failure may be due to a concurrent
+ * writer. */
+static int try_load(struct nodei_secondary *s, const struct node *reader, bool *retry,
+                    struct base_err *err)
+{
+    *retry = false;
+    s->head = (struct cat_file_head){0};
+    s->node = new_node(reader);
+    if (!s->node)
+        return base_err_no_memory(err, NULL);
+    int rc = open_catalog(s, err);
+    if (rc == BASE_OK)
+        rc = nodei_progress_check_catalog(s->node, err);
+    if (rc == BASE_OK)
+        rc = check_standalone(s->node, err);
+    if (rc == BASE_OK)
+        rc = open_store(s->node, err);
+    if (rc == BASE_OK)
+        rc = nodei_schema_open(s->node, err);
+    if (rc == BASE_OK)
+        rc = lsm_replay(s->node->store, err);
+    if (rc == BASE_OK)
+        rc = nodei_schema_recover(s->node, err);
+    const bool changed = s->head.page_size && has_newer_commit(s);
+    if (rc == BASE_OK && changed)
+        rc = base_err_set(err, BASE_E_STALE, "the catalog changed");
+    *retry = (changed || !s->is_idle) && (rc == BASE_E_STALE || rc == BASE_E_CORRUPT ||
+                                          rc == BASE_E_NOTFOUND || rc == BASE_E_BUSY);
+    if (rc != BASE_OK)
+        unload(s);
+    return rc;
+}
+
+static int load(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
+{
+    const uint64_t deadline = base_clock_mono(reader->clock).ns + LOAD_TIMEOUT_NS;
+    bool retry;
+    int rc;
+    while ((rc = try_load(s, reader, &retry, err)) != BASE_OK && retry) {
+        if (base_clock_mono(reader->clock).ns > deadline)
+            return base_err_wrap(err, BASE_E_BUSY,
+                                 "cannot get a consistent state of %s while another process is "
+                                 "writing it; retry, or read as the user who runs that process",
+                                 reader->dir);
+        usleep(LOAD_RETRY_US);
+    }
+    if (rc != BASE_OK)
+        return base_err_wrap(err, rc, "read the files of the store");
+    base_err_clear(err);
+    return BASE_OK;
+}
+
+/* Brings the instance up to date. The caller holds the lock exclusively. */
+static int refresh(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
+{
+    int rc = check_not_replaced(s, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (s->node && (s->is_idle || lsm_catch_up(s->node->store, err) == BASE_OK) &&
+        !has_catalog_changed(s))
+        return BASE_OK;
+    unload(s);
+    return load(s, reader, err);
+}
+
+int nodei_secondary_refresh(struct nodei_secondary *s, const struct node *reader,
+                            struct base_err *err)
+{
+    pthread_rwlock_wrlock(&s->lock);
+    int rc = refresh(s, reader, err);
+    pthread_rwlock_unlock(&s->lock);
+    return rc;
+}
+
+/* Requests. */
+
+uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s)
+{
+    pthread_rwlock_rdlock(&s->lock);
+    const uint64_t epoch = s->node && !has_catalog_changed(s) ? atomic_load(&s->node->schema_epoch)
+                                                              : NODEI_EPOCH_UNKNOWN;
+    pthread_rwlock_unlock(&s->lock);
+    return epoch;
+}
+
+int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,
+                           const struct base_slice *parts, size_t count, struct base_buf *answer,
+                           struct base_err *err)
+{
+    int rc;
+    pthread_rwlock_rdlock(&s->lock);
+    if (!s->node || !s->is_idle || has_catalog_changed(s)) {
+        pthread_rwlock_unlock(&s->lock);
+        pthread_rwlock_wrlock(&s->lock);
+        rc = refresh(s, reader, err);
+    } else {
+        rc = check_not_replaced(s, err);
+    }
+    if (rc == BASE_OK)
+        rc = nodei_handle_locally(s->node, parts, count, answer, err);
+    pthread_rwlock_unlock(&s->lock);
+    return rc;
+}

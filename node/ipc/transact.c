@@ -1,0 +1,269 @@
+/* Optimistic transactions for a process that does not own the store. The client cannot hold the
+ * owner's locks while it evaluates a transaction, and the owner keeps no state between requests.
+ * The client therefore fetches the rows, computes its mutations, and asks the owner to apply them
+ * if the rows are unchanged. Otherwise the response contains the new rows and the client evaluates
+ * the transaction again.
+ *
+ * A request consists of:
+ *  - NODEI_ASK_TRANSACTION
+ *  - flags u8. Bit 0: a digest follows. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM,
+ *    which an older owner also accepts.
+ *  - optionally, the digest of the pages that the client has seen (16 bytes)
+ *  - reads: count varint, then for each a varint length and an encoded base_command
+ *  - mutations: count varint, bytes
+ *
+ * The response is u8 1 if the mutations were applied. Otherwise it is u8 0, followed by a varint
+ * length and a page for each read.
+ *
+ * Invariants:
+ *  1. A request with mutations is sent only once. If the owner exits while it has the request, the
+ *     result is UNKNOWN. */
+#include "node/ipc/ipc_private.h"
+
+#include "base/checksum.h"
+#include "base/consistency.h"
+#include "base/page/command.h"
+#include "base/row/mutation.h"
+#include "base/row/transaction.h"
+#include "node/client.h"
+#include "node/session/session.h"
+
+#include <unistd.h>
+
+/* Limit for each read of a transaction, whose rows must fit in a single page. */
+#define PAGES_BYTES_MAX ((uint64_t)16 << 20)
+
+enum { HAS_DIGEST = 0x01, LEVEL_SHIFT = 4 };
+
+/* Owner side. */
+
+struct txn_request {
+    struct base_transaction what;
+    const uint8_t *known; /* digest of the pages that the client has seen, or NULL */
+    struct base_slice mutations;
+    size_t mutation_count;
+    struct base_buf *out;
+    size_t start; /* offset of the response body in `out` */
+};
+
+static int put_page(struct txn_request *txn_request, const struct base_transaction_read *read,
+                    struct base_err *err)
+{
+    const struct base_read *cmd = read->cmd;
+    struct base_page_limits limits = BASE_CONTAINER(cmd, const struct base_command, cmd)->limits;
+    struct base_page_end end = {0};
+    struct base_buf page;
+    limits.bytes_max = PAGES_BYTES_MAX;
+    base_buf_init(&page, SIZE_MAX / 2);
+    int rc = base_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
+    if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), cmd->reversed, &end) ||
+                          (end.more && end.rows < limits.rows_max)))
+        rc = base_err_set(err, BASE_E_LIMIT,
+                          "a transaction in a process that does not own the directory reads more "
+                          "than %llu MiB",
+                          (unsigned long long)(PAGES_BYTES_MAX >> 20));
+    if (rc == BASE_OK && base_buf_put_bytes(txn_request->out, base_buf_view(&page)) != BASE_OK)
+        rc = base_err_no_memory(err, "a transaction's rows");
+    base_buf_fini(&page);
+    return rc;
+}
+
+/* The transaction's `decide` callback on the owner. Supplies the client's mutations if the current
+ * rows match the client's digest, and otherwise leaves those rows in the response. */
+static int validate_reads(struct base_transaction *t, struct base_err *err)
+{
+    struct txn_request *txn_request = t->ctx;
+    uint8_t digest[BASE_DIGEST_LEN];
+    txn_request->out->len = txn_request->start;
+    int rc = base_buf_put_u8(txn_request->out, 0);
+    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++)
+        rc = put_page(txn_request, &t->reads[i], err);
+    t->mutation_count = 0;
+    if (rc != BASE_OK || !txn_request->known)
+        return rc;
+    base_digest(txn_request->out->data + txn_request->start + 1,
+                txn_request->out->len - txn_request->start - 1, digest);
+    if (memcmp(digest, txn_request->known, sizeof digest) != 0)
+        return BASE_OK;
+    t->mutations = txn_request->mutations;
+    t->mutation_count = txn_request->mutation_count;
+    txn_request->out->data[txn_request->start] = 1;
+    txn_request->out->len = txn_request->start + 1;
+    return BASE_OK;
+}
+
+static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
+                     struct base_reader *in, struct base_transaction *t, struct base_err *err)
+{
+    uint64_t count;
+    if (!base_get_varint(in, &count) || count > base_reader_left(in))
+        return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+    t->reads = base_arena_zalloc(&a->arena, ((size_t)count + 1) * sizeof *t->reads);
+    if (!t->reads)
+        return base_err_no_memory(err, "transaction");
+    for (; t->read_count < count; t->read_count++) {
+        struct base_transaction_read *read = &t->reads[t->read_count];
+        struct base_command *command = base_arena_zalloc(&a->arena, sizeof *command);
+        struct base_slice bytes;
+        if (!command)
+            return base_err_no_memory(err, "transaction");
+        if (!base_get_bytes(in, &bytes))
+            return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+        int rc = base_command_decode(bytes, &a->arena, command, err);
+        if (rc != BASE_OK)
+            return rc;
+        read->cmd = &command->cmd;
+        read->table = base_schema_table_by_id(schema, command->cmd.table_id);
+        if (!read->table || !command->cmd.pkey.len)
+            return base_err_set(err, BASE_E_STALE, "there is no such table any more");
+        /* In a cluster, writes to other tables do not synchronize with transactions. The caller
+         * falls back to lightweight transactions (node/session/insert_if_absent.c). */
+        if (a->backend->evaluates_remotely && !read->table->options.transactional)
+            return base_err_set(err, BASE_E_INVALID,
+                                "a transaction in a cluster reads transactional tables only");
+    }
+    return BASE_OK;
+}
+
+static int get_mutations(struct nodei_handler *a, struct base_reader *in,
+                         struct txn_request *txn_request, struct base_err *err)
+{
+    struct base_transaction *t = &txn_request->what;
+    uint64_t count;
+    size_t n = 0;
+    if (!base_get_varint(in, &count) || count > base_reader_left(in))
+        return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+    struct base_transaction_partition *all =
+        base_arena_alloc(&a->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
+    if (!all)
+        return base_err_no_memory(err, "transaction");
+    txn_request->mutations = base_slice(in->p, base_reader_left(in));
+    txn_request->mutation_count = (size_t)count;
+    t->footprint = txn_request->mutations;
+    for (size_t i = 0; i < t->read_count; i++)
+        all[n++] =
+            (struct base_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
+    for (struct base_mutation m; base_reader_left(in); count--) {
+        if (!count || !base_mutation_decode(in, &m) || !base_mutation_check(&m))
+            return base_err_set(err, BASE_E_CORRUPT, "transaction: the mutations are damaged");
+        all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
+    }
+    t->partitions = all;
+    t->partition_count = base_transaction_unique(all, n);
+    return count ? base_err_set(err, BASE_E_CORRUPT, "transaction: cut off") : BASE_OK;
+}
+
+int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
+                             struct base_err *err)
+{
+    struct txn_request txn_request = {.what.decide = validate_reads, .out = out, .start = out->len};
+    struct base_slice digest;
+    uint8_t flags;
+    txn_request.what.ctx = &txn_request;
+    if (!base_get_u8(in, &flags) || flags % (1 << LEVEL_SHIFT) > HAS_DIGEST ||
+        (flags & HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
+        return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+    txn_request.known = flags & HAS_DIGEST ? digest.data : NULL;
+    txn_request.what.consistency =
+        flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
+    struct base_schema *schema = node_schema(a->node);
+    int rc = get_reads(a, schema, in, &txn_request.what, err);
+    if (rc == BASE_OK)
+        rc = get_mutations(a, in, &txn_request, err);
+    if (rc == BASE_OK)
+        rc = a->backend->transact(a->session, &txn_request.what, err);
+    base_schema_release(schema);
+    return rc;
+}
+
+/* Client side. */
+
+static int put_reads(const struct base_transaction *t, struct base_buf *out, struct base_err *err)
+{
+    struct base_buf one;
+    base_buf_init(&one, SIZE_MAX / 2);
+    int rc = base_buf_put_varint(out, t->read_count);
+    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
+        const struct base_read *cmd = t->reads[i].cmd;
+        const bool filtered = cmd->filter_count > 0;
+        const struct base_command command = {
+            .cmd = *cmd,
+            .limits = {.rows_max = filtered ? UINT64_MAX : cmd->row_limit,
+                       .partition_rows_max = filtered ? UINT64_MAX : cmd->partition_row_limit,
+                       .bytes_max = PAGES_BYTES_MAX,
+                       .count_static_only = base_page_counts_static_only(cmd)}};
+        base_buf_reset(&one);
+        rc = base_command_encode(&command, &one);
+        if (rc == BASE_OK)
+            rc = base_buf_put_bytes(out, base_buf_view(&one));
+    }
+    base_buf_fini(&one);
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_words(rc));
+}
+
+static int open_rows(struct base_transaction_read *read, struct base_reader *in,
+                     struct base_err *err)
+{
+    const struct base_merge_options options = {
+        .reversed = read->cmd->reversed,
+        .purge = {.now_s = read->cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
+    struct base_page_end end;
+    struct base_source *source;
+    struct base_slice page;
+    if (!base_get_bytes(in, &page) || !base_page_check(page, read->cmd->reversed, &end))
+        return base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
+    int rc = base_page_source(page, read->cmd->reversed, NULL, &source, err);
+    return rc == BASE_OK ? base_merge_open(&source, 1, &options, &read->rows, err) : rc;
+}
+
+static int decide(struct base_transaction *t, struct base_slice pages, struct base_err *err)
+{
+    struct base_reader in = base_reader(pages);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++)
+        rc = open_rows(&t->reads[i], &in, err);
+    if (rc == BASE_OK)
+        rc = t->decide(t, err);
+    base_transaction_close_rows(t);
+    return rc;
+}
+
+int nodei_transact_at_owner(struct node_session *session, struct base_transaction *t,
+                            struct base_err *err)
+{
+    struct node *node = session->node;
+    const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
+    uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_ASK_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
+    struct base_buf reads, answer;
+    struct base_slice body;
+    base_buf_init(&reads, SIZE_MAX / 2);
+    base_buf_init(&answer, SIZE_MAX / 2);
+    t->mutation_count = 0;
+    int rc = put_reads(t, &reads, err);
+    while (rc == BASE_OK) {
+        const bool known = head[1];
+        const struct base_slice parts[] = {
+            {head, known ? sizeof head : 2},
+            base_buf_view(&reads),
+            {count, (size_t)(base_put_varint(count, t->mutation_count) - count)},
+            known ? t->mutations : (struct base_slice){0}};
+        rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &answer, &body, err);
+        if (rc == BASE_OK && body.len == 0)
+            rc = base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
+        if (rc != BASE_OK || body.data[0])
+            break;
+        head[1] = HAS_DIGEST;
+        if (t->consistency != BASE_CL_LOCAL_QUORUM)
+            head[1] |= (uint8_t)(t->consistency << LEVEL_SHIFT);
+        base_digest(body.data + 1, body.len - 1, head + 2);
+        rc = decide(t, base_slice(body.data + 1, body.len - 1), err);
+        if (rc != BASE_OK || t->mutation_count == 0)
+            break;
+        if (base_clock_mono(node->clock).ns > end)
+            rc = base_err_set(err, BASE_E_TIMEOUT,
+                              "others wrote these rows each time first; nothing was written");
+    }
+    base_buf_fini(&reads);
+    base_buf_fini(&answer);
+    return rc;
+}

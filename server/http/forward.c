@@ -1,0 +1,239 @@
+/* Proxies commands with ?node=HOST:PORT to another member. A browser page may contact only the node
+ * that served it, and an operator may be able to reach only one member. The command and its
+ * response are relayed unchanged.
+ *
+ * Invariants:
+ *  1. Requests are sent only to members of the cluster, never to an arbitrary address supplied by a
+ *     client.
+ *  2. A command that changes state is forwarded only after the client has been authorized. This
+ *     node then authenticates with the cluster secret on the client's behalf.
+ *  3. Forwarding runs on the event loop and never blocks. At most FORWARDS_MAX requests are in
+ *     flight, and none is sent to a member that is down.
+ *  4. The forwarded request identifies the member by ?host_id=, and any other node at that address
+ *     rejects it. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+#include "server/http/http_private.h"
+
+enum { FORWARDS_MAX = 64, ANSWER_SIZE_MAX = 64 << 20, URL_SIZE_MAX = 16384 };
+/* The same timeouts as in the command-line program (cli/). A compaction may take an hour, whereas a
+ * read-only command is quick. */
+enum { CHANGE_TIMEOUT_MS = 3600 * 1000, READ_TIMEOUT_MS = 10 * 1000 };
+
+struct forward {
+    struct net_http_call call;
+    struct nodei_forwards *owner;
+    struct net_http_request *request;
+    struct base_buf url;
+    char token[NET_CREDENTIAL_LEN_MAX + 1];
+    struct forward *next, **prev;
+};
+
+struct nodei_forwards {
+    struct nodei_cluster *cluster;
+    struct net_http_client *client; /* created on first use */
+    struct forward *first;
+    size_t count;
+    bool stopping;
+};
+
+static void forward_free(struct forward *f)
+{
+    *f->prev = f->next;
+    if (f->next)
+        f->next->prev = f->prev;
+    f->owner->count--;
+    base_buf_fini(&f->url);
+    base_buf_fini(&f->call.answer);
+    explicit_bzero(f->token, sizeof f->token);
+    free(f);
+}
+
+static void call_done(struct net_http_call *call)
+{
+    struct forward *f = BASE_CONTAINER(call, struct forward, call);
+    if (call->rc == BASE_OK)
+        net_http_respond(f->request, call->status, "application/json",
+                         base_buf_view(&call->answer));
+    else
+        net_http_respond_error(f->request, &call->error);
+    forward_free(f);
+}
+
+/* Builds the command's URL on `member`. The arguments arrive decoded and are percent-encoded
+ * again. */
+static int put_url(struct forward *f, const struct ring_member *member, const char *command)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
+    const struct nodei_settings *settings = &f->owner->cluster->node->settings;
+    struct base_slice args = net_http_param(f->request, "args");
+    char host_id[37];
+    base_uuid_print(member->host_id, host_id);
+    int rc = base_buf_printf(
+        &f->url, "http%s://%.*s/api/v1/%s?host_id=%s%s", settings->internode_encryption ? "s" : "",
+        BASE_SLICE_ARG(member->address), command, host_id, args.len ? "&args=" : "");
+    for (size_t i = 0; i < args.len && rc == BASE_OK; i++)
+        rc = args.data[i] && strchr(plain, args.data[i])
+                 ? base_buf_put_u8(&f->url, args.data[i])
+                 : base_buf_printf(&f->url, "%%%02X", args.data[i]);
+    return rc == BASE_OK ? base_buf_put_u8(&f->url, 0) : rc;
+}
+
+static int put_token(struct forward *f, const char *address, struct base_err *err)
+{
+    struct nodei_cluster *cluster = f->owner->cluster;
+    char host[64];
+    uint16_t port = cluster->port;
+    bool is_secret;
+    size_t len = 0;
+    int rc = net_address_parse(address, host, &port, err);
+    if (rc == BASE_OK)
+        rc = nodei_cluster_credential(cluster, host, port, (uint8_t *)f->token, &len, &is_secret,
+                                      err);
+    f->token[rc == BASE_OK ? len : 0] = 0;
+    f->call.token = f->token;
+    return rc;
+}
+
+static int start(struct nodei_forwards *forwards, struct net_http_request *request,
+                 const struct ring_member *member, const char *command, struct base_err *err)
+{
+    bool post = base_slice_equal(net_http_method(request), BASE_SLICE_LIT("POST"));
+    char text[RING_ADDRESS_LEN_MAX + 1];
+    if (forwards->count >= FORWARDS_MAX)
+        return base_err_set(err, BASE_E_OVERLOADED,
+                            "%d requests for other members are in flight; try again later",
+                            FORWARDS_MAX);
+    int rc = forwards->client
+                 ? BASE_OK
+                 : net_http_client_new(forwards->cluster->loop, &forwards->client, err);
+    struct forward *f = rc == BASE_OK ? calloc(1, sizeof *f) : NULL;
+    if (!f)
+        return rc == BASE_OK ? base_err_no_memory(err, "forward") : rc;
+    f->owner = forwards;
+    f->request = request;
+    f->next = forwards->first;
+    f->prev = &forwards->first;
+    if (f->next)
+        f->next->prev = &f->next;
+    forwards->first = f;
+    forwards->count++;
+    base_buf_init(&f->url, URL_SIZE_MAX);
+    base_buf_init(&f->call.answer, ANSWER_SIZE_MAX);
+    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(member->address));
+    rc = put_url(f, member, command);
+    if (rc != BASE_OK)
+        base_err_set(err, rc, "the arguments are too long");
+    if (rc == BASE_OK && post)
+        rc = put_token(f, text, err);
+    if (rc == BASE_OK) {
+        f->call.method = post ? "POST" : "GET";
+        f->call.url = (const char *)f->url.data;
+        f->call.tls = nodei_cluster_tls(&forwards->cluster->node->settings);
+        f->call.timeout_ms = post ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS;
+        f->call.body_size_max = ANSWER_SIZE_MAX;
+        f->call.done = call_done;
+        rc = net_http_client_start(forwards->client, &f->call, err);
+    }
+    if (rc != BASE_OK)
+        forward_free(f);
+    return rc;
+}
+
+/* Sets *member to the ring index of the named member, or to -1 if it is this node. Fails if the
+ * member is unknown or down, or if this node is stopping. */
+static int find_member(struct nodei_forwards *forwards, struct base_slice name, int *member,
+                       struct base_err *err)
+{
+    struct repl *repl = forwards->cluster->repl;
+    char text[RING_ADDRESS_LEN_MAX + 1];
+    const struct ring_state *ring = repl ? repl_ring(repl) : NULL;
+    struct repl_peer_info info;
+    snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(name));
+    *member = ring && name.len < sizeof text ? ring_member_named(ring, text) : -1;
+    if (forwards->stopping)
+        return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
+    if (*member < 0)
+        return base_err_set(err, BASE_E_NOTFOUND, "%s is no member of the cluster: see status",
+                            text);
+    if (base_uuid_equal(ring->members[*member].host_id,
+                        forwards->cluster->node->identity.host_id)) {
+        *member = -1;
+        return BASE_OK;
+    }
+    repl_peer_get(repl, (size_t)*member, &info);
+    return info.alive ? BASE_OK
+                      : base_err_set(err, BASE_E_UNAVAILABLE, "%s is down, as far as %s knows",
+                                     text, forwards->cluster->address);
+}
+
+static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_http_request *request)
+{
+    struct base_slice wanted = net_http_param(request, "host_id");
+    struct base_uuid host_id;
+    return wanted.len && !(base_uuid_parse(wanted, &host_id) &&
+                           base_uuid_equal(host_id, cluster->node->identity.host_id));
+}
+
+bool nodei_forward(struct nodei_forwards *forwards, struct net_http_request *request,
+                   const char *command)
+{
+    struct base_slice name = net_http_param(request, "node");
+    struct base_err err = {0};
+    int member;
+    if (is_for_other_host(forwards->cluster, request)) {
+        base_err_set(&err, BASE_E_UNAVAILABLE,
+                     "the member is no longer at %s; try again when status shows its new address",
+                     forwards->cluster->address);
+        net_http_respond_error(request, &err);
+        return true;
+    }
+    if (!name.len)
+        return false;
+    int rc = find_member(forwards, name, &member, &err);
+    if (rc == BASE_OK && member < 0)
+        return false;
+    if (rc == BASE_OK)
+        rc = start(forwards, request, &repl_ring(forwards->cluster->repl)->members[member], command,
+                   &err);
+    if (rc != BASE_OK)
+        net_http_respond_error(request, &err);
+    return true;
+}
+
+/* Startup and shutdown. */
+
+struct nodei_forwards *nodei_forwards_new(struct nodei_cluster *cluster)
+{
+    struct nodei_forwards *forwards = calloc(1, sizeof *forwards);
+    if (forwards)
+        forwards->cluster = cluster;
+    return forwards;
+}
+
+void nodei_forwards_stop(struct nodei_forwards *forwards)
+{
+    forwards->stopping = true;
+    net_http_client_free(forwards->client); /* no `done` callback runs after this */
+    forwards->client = NULL;
+    while (forwards->first) {
+        struct base_err err = {0};
+        base_err_set(&err, BASE_E_CLOSED,
+                     "the node is stopping: the other one may still do what it was asked");
+        net_http_respond_error(forwards->first->request, &err);
+        forward_free(forwards->first);
+    }
+}
+
+void nodei_forwards_free(struct nodei_forwards *forwards)
+{
+    if (!forwards)
+        return;
+    BASE_ASSERT(!forwards->first);
+    free(forwards);
+}

@@ -1,0 +1,375 @@
+/* HTTP authentication and login sessions. A client authenticates with the node's token, the cluster
+ * secret, or the session token of a role. POST /api/v1/login takes {"user": …, "password": …} and
+ * returns a session token, which the client sends in the Authorization header like the other
+ * credentials.
+ *
+ * Invariants:
+ *  1. Roles can log in only if CQL clients have to (PasswordAuthenticator), and by the same rules.
+ *     Without password authentication, a role name proves nothing.
+ *  2. Only this node's memory and the client hold a session token. It expires when the node stops,
+ *     after LIFE_NS, after IDLE_NS without use, or when its principal becomes invalid.
+ *  3. A new session evicts only a session of the same role. A role has at most ROLE_SESSIONS_MAX of
+ *     the SESSIONS_MAX sessions.
+ *  4. The password is wiped from the request. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/json.h"
+#include "node/auth/auth.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/query/query.h"
+#include "server/http/http_private.h"
+
+enum { SESSIONS_MAX = 1024, ROLE_SESSIONS_MAX = 32 };
+#define SWEEP_NS (UINT64_C(60) * 1000000000u)
+#define IDLE_NS (UINT64_C(1800) * 1000000000u)
+#define LIFE_NS (UINT64_C(43200) * 1000000000u)
+
+struct session {
+    struct nodei_principal *principal; /* NULL if the slot is free */
+    char token[NET_TOKEN_LEN + 1];
+    uint64_t began_ns, used_ns;
+};
+
+struct nodei_logins {
+    struct nodei_cluster *cluster;
+    struct session sessions[SESSIONS_MAX];
+    struct net_timer sweep; /* ends unused sessions, so that their roles are no longer read */
+    size_t in_flight;
+    bool stopping; /* new logins are rejected; pending ones end when replication stops */
+};
+
+struct login {
+    struct nodei_login login;
+    struct nodei_logins *logins;
+    struct net_http_request *request;
+};
+
+/* Sessions. */
+
+static void end_session(struct session *session)
+{
+    nodei_principal_release(session->principal);
+    explicit_bzero(session, sizeof *session);
+}
+
+/* Ends the session if it has expired or its principal has lost all rights. Returns true if the slot
+ * still holds a session. */
+static bool keep_session(const struct nodei_logins *logins, struct session *session)
+{
+    if (!session->principal)
+        return false;
+    const uint64_t now = net_loop_now(logins->cluster->loop).ns;
+    if (now - session->used_ns > IDLE_NS || now - session->began_ns > LIFE_NS ||
+        nodei_principal_get_rights(session->principal) == NODEI_RIGHTS_NONE)
+        end_session(session);
+    return session->principal != NULL;
+}
+
+static void sweep_sessions(struct net_timer *timer)
+{
+    struct nodei_logins *logins = BASE_CONTAINER(timer, struct nodei_logins, sweep);
+    bool any = false;
+    for (size_t i = 0; i < SESSIONS_MAX; i++)
+        any |= keep_session(logins, &logins->sessions[i]);
+    if (any)
+        net_loop_arm(logins->cluster->loop, timer, SWEEP_NS);
+}
+
+static struct session *find_session(struct nodei_logins *logins,
+                                    const struct net_http_request *request)
+{
+    for (size_t i = 0; i < SESSIONS_MAX; i++) {
+        struct session *session = &logins->sessions[i];
+        if (keep_session(logins, session) && net_token_in_request(request, session->token))
+            return session;
+    }
+    return NULL;
+}
+
+/* Returns the slot for a new session of `role`: a free one if there is one and the role is below
+ * its limit, otherwise the role's least recently used session. Returns NULL if there is neither. */
+static struct session *find_slot(struct nodei_logins *logins, const char *role)
+{
+    struct session *free_slot = NULL, *oldest = NULL;
+    size_t count = 0;
+    for (size_t i = 0; i < SESSIONS_MAX; i++) {
+        struct session *session = &logins->sessions[i];
+        if (!keep_session(logins, session)) {
+            free_slot = session;
+        } else if (strcmp(session->principal->role, role) == 0) {
+            count++;
+            if (!oldest || session->used_ns < oldest->used_ns)
+                oldest = session;
+        }
+    }
+    return free_slot && count < ROLE_SESSIONS_MAX ? free_slot : oldest;
+}
+
+/* Creates a session with a new token. Returns NULL if the table is full of other roles'
+ * sessions. */
+static const struct session *add_session(struct nodei_logins *logins,
+                                         struct nodei_principal *principal)
+{
+    struct session *place = find_slot(logins, principal->role);
+    if (!place)
+        return NULL;
+    end_session(place);
+    place->principal = nodei_principal_acquire(principal);
+    place->began_ns = place->used_ns = net_loop_now(logins->cluster->loop).ns;
+    net_token_draw(nodei_random(logins->cluster->node), place->token);
+    if (!logins->sweep.armed && !logins->stopping)
+        net_loop_arm(logins->cluster->loop, &logins->sweep, SWEEP_NS);
+    return place;
+}
+
+/* Identification of the sender. */
+
+static void report_failure(struct nodei_logins *logins, const struct net_http_request *request,
+                           enum nodei_login_method method, const char *role, const char *cause)
+{
+    char address[64];
+    net_http_get_client_address(request, address);
+    nodei_login_report_failure(logins->cluster->node, method, address, role, cause);
+}
+
+/* Fills the zeroed `asker`. Returns its session, or NULL if it has none. */
+static struct session *check_token(struct nodei_logins *logins,
+                                   const struct net_http_request *request,
+                                   struct nodei_sender *asker)
+{
+    if (!net_http_header(request, "Authorization").data)
+        return NULL;
+    asker->has_secret = net_token_in_request(request, logins->cluster->token) ||
+                        nodei_cluster_secret_in_request(logins->cluster->node, request);
+    struct session *session = asker->has_secret ? NULL : find_session(logins, request);
+    if (!asker->has_secret && !session)
+        report_failure(logins, request, NODEI_LOGIN_TOKEN, "", "the token is wrong or has expired");
+    return session;
+}
+
+void nodei_logins_identify(struct nodei_logins *logins, const struct net_http_request *request,
+                           struct nodei_sender *asker, void (*done)(struct nodei_role_wait *wait))
+{
+    const uint64_t now = net_loop_now(logins->cluster->loop).ns;
+    struct session *session = check_token(logins, request, asker);
+    if (session) {
+        session->used_ns = now;
+        asker->principal = nodei_principal_acquire(session->principal);
+    }
+    asker->wait.done = done;
+    if (nodei_principal_is_current(asker->principal, now))
+        done(&asker->wait);
+    else
+        nodei_principal_await(asker->principal, now, &asker->wait);
+}
+
+static enum nodei_rights get_rights(const struct nodei_sender *asker)
+{
+    return asker->has_secret || asker->principal ? nodei_principal_get_rights(asker->principal)
+                                                 : NODEI_RIGHTS_NONE;
+}
+
+int nodei_sender_check(const struct nodei_sender *asker, enum nodei_rights needed,
+                       struct base_err *err)
+{
+    if (asker->has_secret || asker->principal)
+        return nodei_principal_check(asker->principal, needed, err);
+    return base_err_set(err, BASE_E_UNAUTHORIZED,
+                        "this needs the token of the data directory's private file "
+                        "(Authorization: Bearer …)");
+}
+
+/* Responses. */
+
+static void respond_with_session(struct nodei_logins *logins, struct net_http_request *request,
+                                 const struct nodei_sender *asker, const char *token)
+{
+    const enum nodei_rights rights = get_rights(asker);
+    struct base_buf json;
+    struct base_json_writer w;
+    base_buf_init(&json, 4096);
+    base_json_writer_init(&w, &json);
+    base_json_open_object(&w);
+    if (token) {
+        base_json_key(&w, "token");
+        base_json_str(&w, token);
+    }
+    base_json_key(&w, "known");
+    base_json_bool(&w, rights != NODEI_RIGHTS_NONE);
+    base_json_key(&w, "superuser");
+    base_json_bool(&w, rights == NODEI_RIGHTS_SUPERUSER);
+    base_json_key(&w, "role");
+    base_json_str(&w,
+                  asker->principal && rights != NODEI_RIGHTS_NONE ? asker->principal->role : "");
+    base_json_key(&w, "roles_log_in");
+    base_json_bool(&w, nodei_auth_is_required(logins->cluster->node));
+    base_json_close_object(&w);
+    if (base_json_finish(&w) == BASE_OK) {
+        net_http_respond(request, 200, "application/json", base_buf_view(&json));
+    } else {
+        struct base_err err = {0};
+        base_err_no_memory(&err, "login");
+        net_http_respond_error(request, &err);
+    }
+    if (json.len)
+        explicit_bzero(json.data, json.len);
+    base_buf_fini(&json);
+}
+
+struct session_query {
+    struct nodei_sender asker;
+    struct nodei_logins *logins;
+    struct net_http_request *request;
+};
+
+static void answer_session_query(struct nodei_role_wait *wait)
+{
+    struct session_query *query = BASE_CONTAINER(wait, struct session_query, asker.wait);
+    respond_with_session(query->logins, query->request, &query->asker, NULL);
+    nodei_principal_release(query->asker.principal);
+    free(query);
+}
+
+void nodei_logins_describe_session(struct nodei_logins *logins, struct net_http_request *request)
+{
+    struct session_query *query = calloc(1, sizeof *query);
+    if (!query) {
+        struct base_err err = {0};
+        base_err_no_memory(&err, "session");
+        net_http_respond_error(request, &err);
+        return;
+    }
+    query->logins = logins;
+    query->request = request;
+    nodei_logins_identify(logins, request, &query->asker, answer_session_query);
+}
+
+void nodei_logins_end(struct nodei_logins *logins, struct net_http_request *request)
+{
+    struct nodei_sender asker = {0};
+    struct session *session = check_token(logins, request, &asker);
+    if (session)
+        end_session(session);
+    respond_with_session(logins, request, &asker, NULL);
+}
+
+/* Logging in. */
+
+static void login_done(struct nodei_login *ended)
+{
+    struct login *l = BASE_CONTAINER(ended, struct login, login);
+    const struct nodei_sender asker = {.principal = ended->principal};
+    const struct session *session =
+        ended->rc == BASE_OK ? add_session(l->logins, ended->principal) : NULL;
+    l->logins->in_flight--;
+    if (session) {
+        net_http_set_connection_kind(l->request, NET_HTTP_AUTHENTICATED);
+        respond_with_session(l->logins, l->request, &asker, session->token);
+    } else {
+        if (ended->rc == BASE_OK)
+            base_err_set(&ended->err, BASE_E_OVERLOADED,
+                         "cannot log in: other roles hold all %d sessions of this node; try again "
+                         "later, or use another node or the node's token",
+                         SESSIONS_MAX);
+        net_http_respond_error(l->request, &ended->err);
+    }
+    nodei_principal_release(ended->principal);
+    free(l);
+}
+
+/* Copies the string member `key` of the JSON body to the zeroed buffer `out`. The string must be
+ * non-empty and fit together with its terminating NUL. */
+static int copy_string_member(struct base_slice body, const char *key, char *out, size_t size,
+                              struct base_err *err)
+{
+    struct base_buf text;
+    base_buf_init(&text, size - 1);
+    int rc = base_json_get_string(body, key, &text);
+    if (rc == BASE_OK && (text.len == 0 || memchr(text.data, 0, text.len)))
+        rc = BASE_E_INVALID;
+    if (rc == BASE_OK)
+        memcpy(out, text.data, text.len);
+    if (text.len)
+        explicit_bzero(text.data, text.len);
+    base_buf_fini(&text);
+    if (rc == BASE_E_NOMEM)
+        return base_err_no_memory(err, "login");
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(err, BASE_E_INVALID,
+                              "the body must be {\"user\": \"…\", \"password\": \"…\"}, with at "
+                              "most %zu bytes of %s",
+                              size - 1, key);
+}
+
+void nodei_logins_begin(struct nodei_logins *logins, struct net_http_request *request)
+{
+    struct base_err err = {0};
+    struct base_buf body;
+    struct login *l = calloc(1, sizeof *l);
+    int rc = l ? BASE_OK : base_err_no_memory(&err, "login");
+    net_http_take_body(request, &body);
+    if (rc == BASE_OK && logins->stopping)
+        rc = base_err_set(&err, BASE_E_CLOSED, "the node is stopping");
+    if (rc == BASE_OK && !nodei_auth_is_required(logins->cluster->node))
+        rc = base_err_set(&err, BASE_E_INVALID,
+                          "this node asks no role for a password (authenticator: "
+                          "AllowAllAuthenticator): show its token instead, the data directory's "
+                          "file \"token\"");
+    if (rc == BASE_OK)
+        rc = copy_string_member(base_buf_view(&body), "user", l->login.user, sizeof l->login.user,
+                                &err);
+    if (rc == BASE_OK)
+        rc = copy_string_member(base_buf_view(&body), "password", l->login.password,
+                                sizeof l->login.password, &err);
+    if (body.len)
+        explicit_bzero(body.data, body.len);
+    base_buf_fini(&body);
+    if (rc != BASE_OK) {
+        report_failure(logins, request, NODEI_LOGIN_DASHBOARD, l ? l->login.user : "",
+                       base_err_words(rc));
+        if (l)
+            explicit_bzero(l, sizeof *l);
+        free(l);
+        net_http_respond_error(request, &err);
+        return;
+    }
+    l->logins = logins;
+    l->request = request;
+    l->login.method = NODEI_LOGIN_DASHBOARD;
+    net_http_get_client_address(request, l->login.address);
+    l->login.done = login_done;
+    logins->in_flight++;
+    nodei_login_start(logins->cluster->node, &l->login);
+}
+
+/* Startup and shutdown. */
+
+struct nodei_logins *nodei_logins_new(struct nodei_cluster *cluster)
+{
+    struct nodei_logins *logins = calloc(1, sizeof *logins);
+    if (logins) {
+        logins->cluster = cluster;
+        logins->sweep.fired = sweep_sessions;
+    }
+    return logins;
+}
+
+void nodei_logins_stop(struct nodei_logins *logins)
+{
+    logins->stopping = true;
+    net_loop_disarm(logins->cluster->loop, &logins->sweep);
+}
+
+void nodei_logins_free(struct nodei_logins *logins)
+{
+    if (!logins)
+        return;
+    BASE_ASSERT(logins->in_flight == 0);
+    for (size_t i = 0; i < SESSIONS_MAX; i++)
+        end_session(&logins->sessions[i]);
+    free(logins);
+}

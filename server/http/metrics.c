@@ -1,0 +1,156 @@
+/* GET /metrics, in the Prometheus text exposition format. With the option `cassandra_metric_names`,
+ * metrics that Cassandra also has are exported a second time, under the names that the Prometheus
+ * JMX exporter's example configuration for Cassandra gives them. Existing dashboards and alerts
+ * then keep working. */
+#include <stdio.h>
+
+#include "net/net.h"
+#include "node/admin/metrics.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "server/http/http_private.h"
+
+enum { ANSWER_SIZE_MAX = 64 << 20 };
+
+/* The response being built. The samples of a metric family are consecutive and follow its HELP and
+ * TYPE lines; `family` is the current one. */
+struct exposition {
+    struct base_buf text;
+    char family[128];
+};
+
+static bool ends_with(const char *name, size_t len, const char *end)
+{
+    size_t n = strlen(end);
+    return len > n && memcmp(name + len - n, end, n) == 0;
+}
+
+static int put_metric(void *ctx, const char *name, const char *labels, double value)
+{
+    static const char *const parts[] = {"_seconds_bucket", "_seconds_sum", "_seconds_count"};
+    struct exposition *e = ctx;
+    size_t len = strlen(name), family = len;
+    int rc = BASE_OK;
+    for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+        if (ends_with(name, len, parts[i]))
+            family = len - strlen(parts[i]) + strlen("_seconds");
+    if (strlen(e->family) != family || memcmp(e->family, name, family) != 0) {
+        snprintf(e->family, sizeof e->family, "%.*s", (int)family, name);
+        const char *help = nodei_metric_help(e->family);
+        rc = base_buf_printf(&e->text, "# HELP %s %s\n# TYPE %s %s\n", e->family, help ? help : "",
+                             e->family,
+                             family != len                    ? "histogram"
+                             : ends_with(name, len, "_total") ? "counter"
+                                                              : "gauge");
+    }
+    if (rc != BASE_OK)
+        return rc;
+    return labels && labels[0] ? base_buf_printf(&e->text, "%s{%s} %.17g\n", name, labels, value)
+                               : base_buf_printf(&e->text, "%s %.17g\n", name, value);
+}
+
+/* Cassandra's metric names. */
+
+static const char by_value[] = "";
+
+static const struct name {
+    const char *ours, *theirs; /* without the prefixes "ringlet_" and "cassandra_" */
+    const char *labels;        /* NULL: unchanged; by_value: translated by labels_of() */
+    double factor;
+} names[] = {
+    {"block_cache_bytes", "cache_size", "cache=\"ChunkCache\"", 1},
+    {"block_cache_capacity_bytes", "cache_capacity", "cache=\"ChunkCache\"", 1},
+    {"block_cache_entries", "cache_entries", "cache=\"ChunkCache\"", 1},
+    {"block_cache_hits_total", "cache_hits", "cache=\"ChunkCache\"", 1},
+    {"block_cache_misses_total", "cache_misses", "cache=\"ChunkCache\"", 1},
+    {"commitlog_bytes", "commitlog_totalcommitlogsize", NULL, 1},
+    {"commitlog_records_total", "commitlog_completedtasks", NULL, 1},
+    {"compaction_read_bytes_total", "compaction_bytescompacted", NULL, 1},
+    {"compactions_total", "compaction_totalcompactionscompleted", NULL, 1},
+    {"disk_bytes", "storage_load", NULL, 1},
+    {"hints_created_total", "storage_totalhints", NULL, 1},
+    {"native_connections", "client_connectednativeclients", NULL, 1},
+    {"native_overloaded_total", "client_requestdiscarded", NULL, 1},
+    {"native_requests_total", "client_requestdispatched", NULL, 1},
+    {"prepared_statements", "cql_preparedstatementscount", NULL, 1},
+    {"prepared_statements_evicted_total", "cql_preparedstatementsevicted", NULL, 1},
+    {"read_repairs_total", "readrepair_repairedblocking", NULL, 1},
+    {"request_failures_total", "clientrequest_failures", by_value, 1},
+    {"request_latency_seconds_count", "clientrequest_latency", by_value, 1},
+    {"request_latency_seconds_sum", "clientrequest_totallatency", by_value, 1e6},
+    {"request_timeouts_total", "clientrequest_timeouts", by_value, 1},
+    {"request_unavailables_total", "clientrequest_unavailables", by_value, 1},
+    {"stage_completed_total", "threadpools_completedtasks", by_value, 1},
+    {"stage_pending", "threadpools_pendingtasks", by_value, 1},
+    {"table_bloom_filter_false_positives_total", "table_bloomfilterfalsepositives", NULL, 1},
+    {"table_compactions_pending", "table_pendingcompactions", NULL, 1},
+    {"table_disk_bytes", "table_livediskspaceused", NULL, 1},
+    {"table_memtable_bytes", "table_allmemtableslivedatasize", NULL, 1},
+    {"table_memtable_switches_total", "table_memtableswitchcount", NULL, 1},
+    {"table_reads_total", "table_readlatency", NULL, 1},
+    {"table_sstables", "table_livesstablecount", NULL, 1},
+    {"table_writes_total", "table_writelatency", NULL, 1},
+};
+
+static int compare(const void *ours, const void *name)
+{
+    return strcmp(ours, ((const struct name *)name)->ours);
+}
+
+/* Translates a label such as type="read" to Cassandra's labels. Returns NULL if there is no
+ * equivalent. */
+static const char *labels_of(const char *labels)
+{
+    static const char *const all[][2] = {
+        {"\"read\"", "clientrequest=\"Read\""},
+        {"\"range\"", "clientrequest=\"RangeSlice\""},
+        {"\"write\"", "clientrequest=\"Write\""},
+        {"\"conditional\"", "clientrequest=\"CASWrite\""},
+        {"\"MutationStage\"", "threadpools=\"MutationStage\",path=\"request\""},
+        {"\"ReadStage\"", "threadpools=\"ReadStage\",path=\"request\""},
+    };
+    const char *value = strchr(labels, '"');
+    for (size_t i = 0; i < BASE_COUNT(all); i++)
+        if (value && strcmp(value, all[i][0]) == 0)
+            return all[i][1];
+    return NULL;
+}
+
+static int put_cassandra(void *ctx, const char *ours, const char *labels, double value)
+{
+    struct exposition *e = ctx;
+    const struct name *name =
+        bsearch(ours + strlen("ringlet_"), names, BASE_COUNT(names), sizeof names[0], compare);
+    int rc = BASE_OK;
+    if (name && name->labels)
+        labels = name->labels == by_value ? labels_of(labels) : name->labels;
+    if (!name || !labels) /* Cassandra has no equivalent */
+        return BASE_OK;
+    if (strcmp(e->family, name->theirs) != 0) {
+        snprintf(e->family, sizeof e->family, "%s", name->theirs);
+        rc = base_buf_printf(&e->text, "# HELP cassandra_%s %s\n# TYPE cassandra_%s untyped\n",
+                             name->theirs, ours, name->theirs);
+    }
+    if (rc != BASE_OK)
+        return rc;
+    return base_buf_printf(&e->text,
+                           labels[0] ? "cassandra_%s{%s} %.17g\n" : "cassandra_%s%s %.17g\n",
+                           name->theirs, labels, name->factor * value);
+}
+
+void nodei_http_metrics(struct node *node, struct net_http_request *request)
+{
+    struct exposition e = {.family = ""};
+    base_buf_init(&e.text, ANSWER_SIZE_MAX);
+    int rc = node_metrics(node, put_metric, &e);
+    if (rc == BASE_OK && node->settings.cassandra_metric_names)
+        rc = node_metrics(node, put_cassandra, &e);
+    if (rc == BASE_OK) {
+        net_http_respond(request, 200, "text/plain; version=0.0.4", base_buf_view(&e.text));
+    } else {
+        struct base_err err = {0};
+        base_err_set(&err, rc, "metrics: %s", base_err_words(rc));
+        net_http_respond_error(request, &err);
+    }
+    base_buf_fini(&e.text);
+}

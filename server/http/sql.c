@@ -1,0 +1,287 @@
+/* POST /api/v1/sql: executes SQL statements over all tables, for the dashboard.
+ *
+ * Request:
+ *   {"query": "SELECT …; SELECT …", "keyspace": "lab", "consistency": "QUORUM"}
+ * Response:
+ *   {"results": [{"statement": "…", "columns": [{"name": …}], "rows": [{…}], "more": true},
+ *                {"statement": "…", "changes": 1}, {"error": "…"}]}
+ *
+ * A node does not contain SQLite, so the statements run in a child process, `ringlet sql --safe`.
+ * The node keeps running however much memory and CPU time a statement uses, and can kill the child
+ * at any time. The child reaches the tables through the data directory, like any other process
+ * (node/ipc/). It inherits none of the node's file descriptors, and only the environment
+ * variables that it needs. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/arena.h"
+#include "base/clock.h"
+#include "base/json.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "server/http/http_private.h"
+
+enum { POLL_MS = 100, TIME_MS_MAX = 60 * 1000, READ_SIZE = 64 << 10 };
+#define ROWS_MAX "10000"
+
+struct statements {
+    struct base_arena arena;
+    const char *query, *keyspace, *consistency; /* NULL if absent from the body */
+    int input, output; /* our descriptors for the child's stdin and stdout, or -1 */
+    pid_t pid;
+    const struct nodei_principal *principal;
+};
+
+static int read_body(struct statements *s, struct base_slice body, struct base_err *err)
+{
+    struct base_json_walk walk;
+    struct base_buf text;
+    bool more;
+    int rc;
+    base_buf_init(&text, body.len + 1);
+    base_json_walk_begin(&walk, body);
+    while ((rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more) {
+        struct base_slice key = walk.key.text;
+        const char **value = base_slice_equal(key, BASE_SLICE_LIT("query"))      ? &s->query
+                             : base_slice_equal(key, BASE_SLICE_LIT("keyspace")) ? &s->keyspace
+                             : base_slice_equal(key, BASE_SLICE_LIT("consistency"))
+                                 ? &s->consistency
+                                 : NULL;
+        base_buf_reset(&text);
+        if (!value || walk.first.kind != BASE_JSON_STRING)
+            rc = base_err_set(err, BASE_E_INVALID,
+                              "\"%.*s\": there are query, keyspace, consistency, each a text",
+                              BASE_SLICE_ARG(key));
+        else if (base_json_unescape(&walk.first, &text) != BASE_OK ||
+                 !(*value = base_arena_strdup(&s->arena, base_buf_view(&text))))
+            rc = base_err_no_memory(err, "the body");
+        else if (strlen(*value) < text.len)
+            rc = base_err_set(err, BASE_E_INVALID, "\"%.*s\" has a NUL, where its text would end",
+                              BASE_SLICE_ARG(key));
+        if (rc != BASE_OK)
+            break;
+    }
+    base_buf_fini(&text);
+    if (rc == BASE_OK && !s->query)
+        rc = base_err_set(err, BASE_E_INVALID, "the body has no \"query\"");
+    return rc;
+}
+
+/* Writes the statements to an anonymous file, which becomes the child's stdin. Unlike a pipe, this
+ * does not require writing the input while reading the output. */
+static int make_input(struct statements *s, struct base_err *err)
+{
+    size_t len = strlen(s->query);
+    s->input = memfd_create("sql", MFD_CLOEXEC);
+    if (s->input < 0 || pwrite(s->input, s->query, len, 0) != (ssize_t)len)
+        return base_err_set(err, base_err_from_errno(errno), "the statements: %s", strerror(errno));
+    return BASE_OK;
+}
+
+/* The environment variables that the process inherits. Others may hold passwords. */
+static const char *const inherited_variables[] = {
+    "LD_LIBRARY_PATH=", "TZ=", "ASAN_OPTIONS=", "LSAN_OPTIONS=", "TSAN_OPTIONS=", "UBSAN_OPTIONS=",
+};
+
+/* Fills `out`, which must be large enough for all inherited variables and a terminating NULL. */
+static void select_environment(char **out)
+{
+    for (size_t i = 0; i < BASE_COUNT(inherited_variables); i++) {
+        const char *prefix = inherited_variables[i];
+        char **entry = environ;
+        while (*entry && strncmp(*entry, prefix, strlen(prefix)) != 0)
+            entry++;
+        if (*entry)
+            *out++ = *entry;
+    }
+    *out = NULL;
+}
+
+/* Adds an action to close each descriptor that would survive exec: LMDB's data file, and any that
+ * the node itself inherited. Returns 0 or an errno value. (glibc has an action that closes all
+ * descriptors only since 2.34.) */
+static int add_close_actions(posix_spawn_file_actions_t *files)
+{
+    DIR *dir = opendir("/proc/self/fd");
+    if (!dir)
+        return errno;
+    int errnum = 0;
+    for (const struct dirent *entry; errnum == 0 && (entry = readdir(dir));) {
+        const int fd = (int)strtol(entry->d_name, NULL, 10);
+        if (fd > STDERR_FILENO && fcntl(fd, F_GETFD) == 0)
+            errnum = posix_spawn_file_actions_addclose(files, fd);
+    }
+    closedir(dir);
+    return errnum;
+}
+
+static int start(struct statements *s, const char *program, const char *dir, struct base_err *err)
+{
+    char *argv[16] = {"ringlet", "--json", "sql", "--safe", "--rows", ROWS_MAX};
+    int argc = 6, pipe_ends[2];
+    if (s->keyspace) {
+        argv[argc++] = "--keyspace";
+        argv[argc++] = (char *)(uintptr_t)s->keyspace;
+    }
+    if (s->consistency) {
+        argv[argc++] = "--consistency";
+        argv[argc++] = (char *)(uintptr_t)s->consistency;
+    }
+    argv[argc++] = "--";
+    argv[argc++] = (char *)(uintptr_t)dir;
+    if (pipe2(pipe_ends, O_CLOEXEC) != 0)
+        return base_err_set(err, base_err_from_errno(errno), "a pipe: %s", strerror(errno));
+    s->output = pipe_ends[0];
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    sigset_t none, all;
+    sigemptyset(&none);
+    sigfillset(&all);
+    posix_spawn_file_actions_init(&files);
+    posix_spawn_file_actions_adddup2(&files, s->input, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&files, pipe_ends[1], STDOUT_FILENO);
+    posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+    posix_spawnattr_setsigmask(&attributes, &none); /* worker threads block all signals */
+    posix_spawnattr_setsigdefault(&attributes, &all);
+    char *environment[BASE_COUNT(inherited_variables) + 1];
+    select_environment(environment);
+    int errnum = add_close_actions(&files);
+    if (errnum == 0)
+        errnum = posix_spawn(&s->pid, program, &files, &attributes, argv, environment);
+    posix_spawnattr_destroy(&attributes);
+    posix_spawn_file_actions_destroy(&files);
+    close(pipe_ends[1]);
+    if (errnum != 0)
+        s->pid = 0;
+    return errnum == 0 ? BASE_OK
+                       : base_err_set(err, base_err_from_errno(errnum), "start %s: %s", program,
+                                      strerror(errnum));
+}
+
+/* Reads the child's output until end of file. Fails after TIME_MS_MAX, if `out` is full, if the
+ * node is stopping, or if the principal is no longer a superuser. */
+static int read_output(struct statements *s, struct base_clock *clock, const atomic_bool *stopping,
+                       struct base_buf *out, struct base_err *err)
+{
+    uint64_t end_ns = base_clock_mono(clock).ns + TIME_MS_MAX * UINT64_C(1000000);
+    while (base_clock_mono(clock).ns < end_ns) {
+        struct pollfd ready = {.fd = s->output, .events = POLLIN};
+        int count = poll(&ready, 1, POLL_MS);
+        if (atomic_load(stopping))
+            return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
+        int rc = nodei_principal_check(s->principal, NODEI_RIGHTS_SUPERUSER, err);
+        if (rc != BASE_OK)
+            return base_err_wrap(err, rc,
+                                 "the statements were stopped, and some may have taken effect");
+        if (count <= 0)
+            continue;
+        rc = base_buf_reserve(out, READ_SIZE);
+        if (rc != BASE_OK)
+            return base_err_set(err, rc, "the results have more than %zu MiB: ask for less",
+                                out->len_max >> 20);
+        ssize_t n = read(s->output, out->data + out->len, READ_SIZE);
+        if (n <= 0)
+            return BASE_OK;
+        out->len += (size_t)n;
+    }
+    return base_err_set(err, BASE_E_TIMEOUT,
+                        "the statements took longer than %d s: by `ringlet sql` in a terminal they "
+                        "may",
+                        TIME_MS_MAX / 1000);
+}
+
+/* Reaps the child after its output has ended, and checks its exit status. A normal exit has status
+ * 0, or status 1 after a line that reports the error. Any other exit is an error, because the
+ * output may be truncated and yet appear complete. */
+static int check_exit_status(struct statements *s, struct base_err *err)
+{
+    int status = 0;
+    while (waitpid(s->pid, &status, 0) < 0 && errno == EINTR)
+        ;
+    s->pid = 0;
+    if (WIFEXITED(status) && WEXITSTATUS(status) <= 1)
+        return BASE_OK;
+    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
+        return base_err_set(err, BASE_E_NOMEM,
+                            "the statements were killed, as happens when memory runs out; some may "
+                            "have taken effect");
+    return base_err_set(err, BASE_E_INTERNAL,
+                        "the program that ran the statements broke off (%s %d); some may have "
+                        "taken effect",
+                        WIFSIGNALED(status) ? "signal" : "status",
+                        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
+}
+
+static void finish(struct statements *s)
+{
+    if (s->output >= 0)
+        close(s->output);
+    if (s->input >= 0)
+        close(s->input);
+    if (s->pid > 0) {
+        kill(s->pid, SIGKILL);
+        while (waitpid(s->pid, NULL, 0) < 0 && errno == EINTR)
+            ;
+    }
+    base_arena_fini(&s->arena);
+}
+
+/* Wraps the child's output, one JSON object per line, in {"results": […]}. An unterminated last
+ * line means that the child ran out of memory and could not report it. */
+static int put_results(struct base_slice lines, struct base_buf *json, struct base_err *err)
+{
+    int rc = base_buf_put_str(json, "{\"results\": [");
+    const uint8_t *end = lines.data + lines.len;
+    for (const uint8_t *at = lines.data, *line_end; at < end && rc == BASE_OK; at = line_end + 1) {
+        line_end = memchr(at, '\n', (size_t)(end - at));
+        if (!line_end)
+            return base_err_set(err, BASE_E_NOMEM, "the statements took more memory than there is");
+        if (at > lines.data)
+            rc = base_buf_put_u8(json, ',');
+        if (rc == BASE_OK)
+            rc = base_buf_put(json, at, (size_t)(line_end - at));
+    }
+    if (rc == BASE_OK)
+        rc = base_buf_put_str(json, "]}");
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "the answer: %s", base_err_words(rc));
+}
+
+int nodei_http_sql(const struct nodei_cluster *cluster, const struct nodei_principal *principal,
+                   struct base_slice body, const atomic_bool *stopping, struct base_buf *json,
+                   struct base_err *err)
+{
+    struct statements s = {.input = -1, .output = -1, .principal = principal};
+    struct base_buf lines;
+    if (!cluster->program)
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "this node is part of another program, which has SQL itself; the "
+                            "dashboard's console needs a node of `ringlet node`");
+    base_arena_init(&s.arena);
+    base_buf_init(&lines, json->len_max / 2);
+    int rc = read_body(&s, body, err);
+    if (rc == BASE_OK)
+        rc = make_input(&s, err);
+    if (rc == BASE_OK)
+        rc = start(&s, cluster->program, node_dir(cluster->node), err);
+    if (rc == BASE_OK)
+        rc = read_output(&s, cluster->node->clock, stopping, &lines, err);
+    if (rc == BASE_OK)
+        rc = check_exit_status(&s, err);
+    finish(&s);
+    if (rc == BASE_OK)
+        rc = put_results(base_buf_view(&lines), json, err);
+    base_buf_fini(&lines);
+    return rc;
+}

@@ -1,0 +1,374 @@
+/* Native protocol events. Pushes SCHEMA_CHANGE, TOPOLOGY_CHANGE and STATUS_CHANGE to the
+ * connections that registered for them.
+ *
+ * Invariants:
+ *  1. Events are derived by comparing the last reported state with the current one. None is lost,
+ *     however many changes happen at once, and a change that was undone in between is not reported.
+ *  2. A schema change is reported when every live member has applied it, so that a client sees it
+ *     on any of them, or else after AGREE_MAX_NS.
+ *  3. A member is up when it is alive, has finished joining and has announced its client address.
+ *     Events carry that address.
+ *  4. While no connection is registered, no state is stored or compared. */
+#include "base/log.h"
+#include "cql/cql.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+#include "server/native/native_private.h"
+
+#define AGREE_MAX_NS UINT64_C(1000000000)
+#define AGREE_POLL_NS UINT64_C(50000000)
+
+/* A keyspace, user type or table as last reported. */
+struct nodei_object_seen {
+    /* 'K' (keyspace), 'T' (type) or 't' (table). Drops are reported in reverse sort order, so the
+     * contents of a keyspace are dropped before the keyspace. */
+    char target;
+    struct base_slice keyspace, name; /* in events.arena */
+    uint64_t hash;                    /* of the definition as clients see it */
+};
+struct nodei_member_seen {
+    struct base_uuid host_id;
+    bool up, known, present; /* known: reported as NEW_NODE, or a member from the start */
+    struct repl_native native;
+};
+
+void nodei_events_init(struct nodei_native *native)
+{
+    base_arena_init(&native->events.arena);
+}
+
+static void clear_seen(struct nodei_native *native)
+{
+    struct nodei_native_events *e = &native->events;
+    net_loop_disarm(native->loop, &e->timer);
+    base_arena_fini(&e->arena);
+    free(e->members);
+    e->members = NULL;
+    e->member_count = 0;
+    e->things = NULL;
+    e->thing_count = 0;
+    e->primed = false;
+    e->waiting_since_ns = 0;
+}
+
+void nodei_events_fini(struct nodei_native *native)
+{
+    clear_seen(native);
+}
+
+static bool has_registered_conn(const struct nodei_native *native)
+{
+    for (const struct nodei_native_conn *c = native->conns; c; c = c->next)
+        if (c->registered)
+            return true;
+    return false;
+}
+
+static void push(struct nodei_native *native, const struct cql_event *event)
+{
+    struct base_buf body;
+    base_buf_init(&body, 1 << 20);
+    int rc = cql_put_event(&body, event);
+    for (struct nodei_native_conn *c = native->conns; c && rc == BASE_OK; c = c->next)
+        if (c->registered & (1u << event->kind))
+            nodei_conn_push(c, base_buf_view(&body));
+    base_buf_fini(&body);
+}
+
+/* The schema. */
+
+static int hash_table(const struct base_table *table, struct base_buf *text, uint64_t *hash)
+{
+    base_buf_reset(text);
+    int rc = cql_describe_table(table, text);
+    if (rc == BASE_OK)
+        rc = nodei_put_table_fingerprint(text, table);
+    for (size_t i = 0; i < table->index_count && rc == BASE_OK; i++) {
+        const struct base_index *index = &table->indexes[i];
+        rc = base_buf_put_bytes(text, index->name);
+        if (rc == BASE_OK)
+            rc = base_buf_printf(text, "%u %u %d", index->id, index->column, (int)index->target);
+    }
+    *hash = base_checksum(text->data, text->len);
+    return rc;
+}
+
+struct gather {
+    struct base_arena arena;
+    struct nodei_object_seen *things;
+    size_t count;
+    struct base_buf text;
+};
+
+static int add_object(struct gather *g, char target, struct base_slice keyspace,
+                      struct base_slice name, uint64_t hash)
+{
+    struct nodei_object_seen *t = &g->things[g->count];
+    *t = (struct nodei_object_seen){.target = target, .hash = hash};
+    int rc = base_arena_copy(&g->arena, keyspace, &t->keyspace);
+    if (rc == BASE_OK)
+        rc = base_arena_copy(&g->arena, name, &t->name);
+    g->count += rc == BASE_OK;
+    return rc;
+}
+
+static int add_keyspace(struct gather *g, const struct base_keyspace *ks)
+{
+    uint64_t hash;
+    base_buf_reset(&g->text);
+    int rc = cql_describe_keyspace(ks, &g->text);
+    if (rc == BASE_OK)
+        rc = add_object(g, 'K', ks->name, (struct base_slice){0},
+                        base_checksum(g->text.data, g->text.len));
+    for (size_t i = 0; i < ks->type_count && rc == BASE_OK; i++) {
+        base_buf_reset(&g->text);
+        rc = cql_describe_type(&ks->types[i], &g->text);
+        if (rc == BASE_OK)
+            rc = add_object(g, 'T', ks->name, ks->types[i].name,
+                            base_checksum(g->text.data, g->text.len));
+    }
+    for (size_t i = 0; i < ks->table_count && rc == BASE_OK; i++) {
+        rc = hash_table(ks->tables[i], &g->text, &hash);
+        if (rc == BASE_OK)
+            rc = add_object(g, 't', ks->name, ks->tables[i]->name, hash);
+    }
+    return rc;
+}
+
+static int compare_objects(const void *a_, const void *b_)
+{
+    const struct nodei_object_seen *a = a_, *b = b_;
+    int c = (a->target > b->target) - (a->target < b->target);
+    if (c == 0)
+        c = base_slice_compare(a->keyspace, b->keyspace);
+    return c ? c : base_slice_compare(a->name, b->name);
+}
+
+/* Collects all schema objects, sorted. On success the caller must free g->arena. */
+static int gather_objects(struct gather *g, const struct base_schema *schema)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < schema->keyspace_count; i++)
+        count += 1 + schema->keyspaces[i].type_count + schema->keyspaces[i].table_count;
+    *g = (struct gather){0};
+    base_arena_init(&g->arena);
+    base_buf_init(&g->text, 64u << 20);
+    g->things = base_arena_alloc(&g->arena, (count + 1) * sizeof *g->things);
+    int rc = g->things ? BASE_OK : BASE_E_NOMEM;
+    for (size_t i = 0; i < schema->keyspace_count && rc == BASE_OK; i++)
+        rc = add_keyspace(g, &schema->keyspaces[i]);
+    base_buf_fini(&g->text);
+    if (rc != BASE_OK)
+        base_arena_fini(&g->arena);
+    else if (g->count)
+        qsort(g->things, g->count, sizeof *g->things, compare_objects);
+    return rc;
+}
+
+static void push_schema_change(struct nodei_native *native, const char *change,
+                               const struct nodei_object_seen *t)
+{
+    const char *target = t->target == 'K' ? "KEYSPACE" : t->target == 'T' ? "TYPE" : "TABLE";
+    const struct cql_event event = {.kind = CQL_EVENT_SCHEMA_CHANGE,
+                                    .change = base_slice_str(change),
+                                    .target = base_slice_str(target),
+                                    .keyspace = t->keyspace,
+                                    .name = t->name};
+    push(native, &event);
+}
+
+static const struct nodei_object_seen *find_object(const struct nodei_object_seen *things,
+                                                   size_t count,
+                                                   const struct nodei_object_seen *key)
+{
+    return count ? bsearch(key, things, count, sizeof *things, compare_objects) : NULL;
+}
+
+/* Pushes the drops in reverse order, and then the creations and updates. */
+static void compare_schema(struct nodei_native *native, const struct gather *now)
+{
+    struct nodei_native_events *e = &native->events;
+    for (size_t i = e->thing_count; i-- > 0;)
+        if (!find_object(now->things, now->count, &e->things[i]))
+            push_schema_change(native, "DROPPED", &e->things[i]);
+    for (size_t i = 0; i < now->count; i++) {
+        const struct nodei_object_seen *old =
+            find_object(e->things, e->thing_count, &now->things[i]);
+        if (!old)
+            push_schema_change(native, "CREATED", &now->things[i]);
+        else if (old->hash != now->things[i].hash)
+            push_schema_change(native, "UPDATED", &now->things[i]);
+    }
+}
+
+static bool has_schema_agreement(struct repl *repl, uint64_t epoch)
+{
+    const struct ring_state *ring = repl_ring(repl);
+    for (size_t i = 0; i < ring->member_count; i++) {
+        struct repl_peer_info info;
+        repl_peer_get(repl, i, &info);
+        if (info.alive && info.epoch < epoch)
+            return false;
+    }
+    return true;
+}
+
+static void publish_schema_changes(struct nodei_native *native)
+{
+    struct nodei_native_events *e = &native->events;
+    struct nodei_cluster *cluster = native->node->cluster;
+    const struct base_schema *schema = repl_schema(cluster->repl);
+    struct gather now;
+    if (e->primed && schema->epoch == e->schema_epoch)
+        return;
+    uint64_t time = base_clock_mono(native->node->clock).ns;
+    if (e->primed && !has_schema_agreement(cluster->repl, schema->epoch)) {
+        if (!e->waiting_since_ns)
+            e->waiting_since_ns = time;
+        if (time - e->waiting_since_ns < AGREE_MAX_NS) {
+            net_loop_arm(native->loop, &e->timer, AGREE_POLL_NS);
+            return;
+        }
+    }
+    e->waiting_since_ns = 0;
+    if (gather_objects(&now, schema) != BASE_OK) {
+        base_logf(native->node->log, BASE_LOG_WARN,
+                  "cannot notify clients of a schema change: out of memory");
+        return;
+    }
+    if (e->primed)
+        compare_schema(native, &now);
+    base_arena_fini(&e->arena);
+    e->arena = now.arena;
+    e->things = now.things;
+    e->thing_count = now.count;
+    e->schema_epoch = schema->epoch;
+}
+
+/* Members. */
+
+static void push_node(struct nodei_native *native, enum cql_event_kind kind, const char *change,
+                      const struct repl_native *at)
+{
+    const struct cql_event event = {.kind = kind,
+                                    .change = base_slice_str(change),
+                                    .port = at->port,
+                                    .address = base_slice(at->address, at->address_len)};
+    if (at->address_len)
+        push(native, &event);
+}
+
+/* Finds or creates the last reported state of a member. Returns NULL if out of memory. */
+static struct nodei_member_seen *member_seen(struct nodei_native_events *e,
+                                             struct base_uuid host_id)
+{
+    for (size_t i = 0; i < e->member_count; i++)
+        if (base_uuid_equal(e->members[i].host_id, host_id))
+            return &e->members[i];
+    struct nodei_member_seen *wider = realloc(e->members, (e->member_count + 1) * sizeof *wider);
+    if (!wider)
+        return NULL;
+    e->members = wider;
+    wider[e->member_count] = (struct nodei_member_seen){.host_id = host_id};
+    return &wider[e->member_count++];
+}
+
+static bool is_same_endpoint(const struct repl_native *a, const struct repl_native *b)
+{
+    return a->address_len == b->address_len && a->port == b->port &&
+           memcmp(a->address, b->address, a->address_len) == 0;
+}
+
+/* Returns true if a live member, which may be this node, serves clients at `endpoint`. */
+static bool is_served(const struct repl *repl, const struct repl_native *endpoint)
+{
+    for (size_t i = 0; i < repl_ring(repl)->member_count; i++) {
+        struct repl_peer_info info;
+        repl_peer_get(repl, i, &info);
+        if (info.alive && is_same_endpoint(&info.native, endpoint))
+            return true;
+    }
+    return false;
+}
+
+/* Pushes the event unless a live member now uses `endpoint`. Drivers identify nodes by address, so
+ * the event would make them drop that member. */
+static void push_departure(struct nodei_native *native, enum cql_event_kind kind,
+                           const char *change, const struct repl_native *endpoint)
+{
+    if (!is_served(native->node->cluster->repl, endpoint))
+        push_node(native, kind, change, endpoint);
+}
+
+static void publish_member_change(struct nodei_native *native, const struct ring_member *member,
+                                  const struct repl_peer_info *info)
+{
+    struct nodei_native_events *e = &native->events;
+    struct nodei_member_seen *m = member_seen(e, member->host_id);
+    bool up = info->alive && info->native.address_len && member->state != RING_MEMBER_JOINING;
+    if (!m)
+        return;
+    m->present = true;
+    if (m->up && !up && info->alive)
+        push_node(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
+    else if (m->up && !up)
+        push_departure(native, CQL_EVENT_STATUS_CHANGE, "DOWN", &m->native);
+    if (m->native.address_len && info->native.address_len &&
+        !is_same_endpoint(&m->native, &info->native)) {
+        push_departure(native, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", &m->native);
+        m->known = m->up = false;
+    }
+    if (info->native.address_len)
+        m->native = info->native;
+    if (!e->primed)
+        m->known = member->state != RING_MEMBER_JOINING;
+    else if (up && !m->known)
+        push_node(native, CQL_EVENT_TOPOLOGY_CHANGE, "NEW_NODE", &m->native);
+    m->known = m->known || up;
+    if (e->primed && up && !m->up)
+        push_node(native, CQL_EVENT_STATUS_CHANGE, "UP", &m->native);
+    m->up = up;
+}
+
+static void publish_member_changes(struct nodei_native *native)
+{
+    struct nodei_native_events *e = &native->events;
+    struct repl *repl = native->node->cluster->repl;
+    const struct ring_state *ring = repl_ring(repl);
+    for (size_t i = 0; i < e->member_count; i++)
+        e->members[i].present = false;
+    for (size_t i = 0; i < ring->member_count; i++) {
+        struct repl_peer_info info;
+        if (base_uuid_equal(ring->members[i].host_id, native->node->identity.host_id))
+            continue;
+        repl_peer_get(repl, i, &info);
+        publish_member_change(native, &ring->members[i], &info);
+    }
+    for (size_t i = e->member_count; i-- > 0;) {
+        if (e->members[i].present)
+            continue;
+        push_departure(native, CQL_EVENT_TOPOLOGY_CHANGE, "REMOVED_NODE", &e->members[i].native);
+        e->members[i] = e->members[--e->member_count];
+    }
+}
+
+static void on_timer(struct net_timer *timer)
+{
+    nodei_events_publish(BASE_CONTAINER(timer, struct nodei_native, events.timer));
+}
+
+void nodei_events_publish(struct nodei_native *native)
+{
+    if (!native->node->cluster->repl)
+        return;
+    native->events.timer.fired = on_timer;
+    if (!has_registered_conn(native)) {
+        if (native->events.primed)
+            clear_seen(native);
+        return;
+    }
+    publish_schema_changes(native);
+    publish_member_changes(native);
+    native->events.primed = true;
+}

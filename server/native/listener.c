@@ -1,0 +1,388 @@
+/* Listener of the native protocol. Checks the configuration, opens and closes the server socket,
+ * and disconnects stalled clients.
+ *
+ * Invariants:
+ *  1. An address other than loopback is served only with an authenticator, unless
+ *     allow_all_beyond_loopback is set, which is logged as a warning.
+ *  2. A connection that holds resources and makes no progress is closed. This covers a client that
+ *     does not log in, does not complete a message, or does not read its responses. An idle
+ *     connection stays open indefinitely, or until native_transport_idle_timeout. */
+#include "base/log.h"
+#include "node/auth/auth.h"
+#include "node/client.h"
+#include "node/cluster/certificates.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/system/system.h"
+#include "replication/replication.h"
+#include "server/native/native.h"
+#include "server/native/native_private.h"
+
+#define SWEEP_NS UINT64_C(2000000000)
+#define STARTUP_NS UINT64_C(10000000000)
+#define TRANSFER_TIMEOUT_NS UINT64_C(60000000000)
+/* Minimum transfer rate in bytes per second, on top of the base timeout. */
+#define SLOWEST_RATE (128u << 10)
+enum { RECEIVE_SIZE = 64 << 10, DECODED_MAX = 32 << 20 };
+
+static const char *rpc_host(const struct nodei_settings *s)
+{
+    return strcmp(s->rpc_address, "localhost") == 0 ? "127.0.0.1" : s->rpc_address;
+}
+
+static struct net_stream_server_config server_config(const struct node *node)
+{
+    const struct nodei_settings *s = &node->settings;
+    return (struct net_stream_server_config){
+        .host = rpc_host(s),
+        .port = (uint16_t)s->native_transport_port,
+        .port_hint = "another node, or Cassandra? choose a place with --cql HOST:PORT, or "
+                     "--start_native_transport=false",
+        .tls = {.certificate = s->client_encryption ? s->client_certificate : NULL,
+                .key = s->client_key[0] ? s->client_key : NULL,
+                .ca = s->client_ca[0] ? s->client_ca : NULL,
+                .require_client_auth = s->client_auth,
+                .protocols = (unsigned)s->client_protocols},
+        .tls_optional = s->client_encryption_optional,
+        .accepted = nodei_conn_accept,
+    };
+}
+
+bool nodei_native_is_wanted(const struct node *node, bool is_daemon)
+{
+    return node->settings.start_native_transport && !node->coordinator_only &&
+           (is_daemon || node->settings.serves_cql);
+}
+
+static bool is_open_to_all(const struct node *node)
+{
+    return !net_address_is_loopback(rpc_host(&node->settings)) && !nodei_auth_is_required(node);
+}
+
+int nodei_native_check(struct node *node, struct base_err *err)
+{
+    const struct nodei_settings *s = &node->settings;
+    const char *host = rpc_host(s);
+    if (s->client_encryption && (!s->client_certificate[0] || !s->client_key[0]))
+        return base_err_set(err, BASE_E_CONFIG,
+                            "client_encryption_options need .certificate and .key (PEM files)");
+    if (s->client_encryption && s->client_auth && !s->client_ca[0])
+        return base_err_set(err, BASE_E_CONFIG,
+                            "client_encryption_options.require_client_auth needs .ca (a PEM file)");
+    if (is_open_to_all(node) && !s->allow_all_beyond_loopback)
+        return base_err_set(err, BASE_E_CONFIG,
+                            "serve CQL on %s: beyond loopback clients must log in; set "
+                            "authenticator: PasswordAuthenticator (or keep "
+                            "rpc_address on loopback, or start_native_transport: false)",
+                            host);
+    if (net_address_is_wildcard(host) && !s->broadcast_rpc_address[0])
+        return base_err_set(err, BASE_E_CONFIG,
+                            "serve CQL on %s: clients cannot reach a node there by that name; set "
+                            "broadcast_rpc_address",
+                            host);
+    const struct net_stream_server_config config = server_config(node);
+    return net_stream_probe(&config, err);
+}
+
+/* Timeouts. */
+
+uint64_t nodei_native_transfer_timeout(const struct nodei_native *native, size_t bytes)
+{
+    return native->wait_limit_ns + (uint64_t)bytes * 1000000000u / SLOWEST_RATE;
+}
+
+static bool is_stuck(const struct nodei_native_conn *c, uint64_t now, uint64_t idle_ns)
+{
+    uint64_t last = c->read_ns > c->written_ns ? c->read_ns : c->written_ns;
+    if (last < c->opened_ns)
+        last = c->opened_ns;
+    bool waits = c->waits || c->held_back; /* paused by this node */
+    if (c->stage != NODEI_NATIVE_READY && !c->login && !waits && now - c->opened_ns > STARTUP_NS)
+        return true;
+    if (c->partial_since_ns &&
+        now - c->partial_since_ns > nodei_native_transfer_timeout(c->native, c->reserved))
+        return true;
+    if (c->due_ns && now > c->due_ns)
+        return true;
+    if (c->closing && !c->requests && now - last > STARTUP_NS)
+        return true;
+    return idle_ns && !c->requests && !waits && !c->due_ns && now - last > idle_ns;
+}
+
+static void on_sweep(struct net_timer *timer)
+{
+    struct nodei_native *native = BASE_CONTAINER(timer, struct nodei_native, sweep);
+    uint64_t now = net_loop_now(native->loop).ns,
+             idle_ns = native->node->settings.native_idle_timeout_ns;
+    struct nodei_native_conn *next;
+    for (struct nodei_native_conn *c = native->conns; c; c = next) {
+        next = c->next;
+        if (!is_stuck(c, now, idle_ns))
+            continue;
+        native->stats.connections_timed_out++;
+        nodei_conn_close(c);
+    }
+    if (native->conns)
+        net_loop_arm(native->loop, timer, SWEEP_NS);
+}
+
+static void on_resume_timer(struct net_timer *timer)
+{
+    nodei_limits_resume(BASE_CONTAINER(timer, struct nodei_native, again));
+}
+
+static void on_flush(struct net_hook *hook)
+{
+    struct nodei_native *native = BASE_CONTAINER(hook, struct nodei_native, flush);
+    while (native->dirty) {
+        struct nodei_native_conn *c = native->dirty;
+        native->dirty = c->dirty_next;
+        if (!native->dirty)
+            native->dirty_end = &native->dirty;
+        c->dirty_next = NULL;
+        c->is_dirty = false;
+        c->refs++;
+        nodei_conn_flush(c);
+        nodei_conn_release(c);
+    }
+}
+
+/* Opening and closing. */
+
+static void free_native(struct nodei_native *native)
+{
+    nodei_events_fini(native);
+    nodei_request_pool_free(native);
+    nodei_prepared_cache_fini(&native->prepared);
+    nodei_limits_fini(&native->limits);
+    while (native->spare_out_count)
+        base_buf_fini(&native->spare_out[--native->spare_out_count]);
+    base_buf_fini(&native->receive);
+    base_buf_fini(&native->spare_assembly);
+    base_buf_fini(&native->spare_plain);
+    free(native);
+}
+
+void nodei_native_free_if_done(struct nodei_native *native)
+{
+    if (native->closed && !native->conns && native->orphans == 0)
+        free_native(native);
+}
+
+int nodei_native_open(struct node *node, struct nodei_native **out, struct base_err *err)
+{
+    *out = NULL;
+    struct nodei_native *native = calloc(1, sizeof *native);
+    if (!native)
+        return base_err_no_memory(err, "native protocol");
+    native->node = node;
+    native->loop = node->cluster->loop;
+    native->dirty_end = &native->dirty;
+    native->flush.run = on_flush;
+    native->sweep.fired = on_sweep;
+    native->again.fired = on_resume_timer;
+    native->wait_limit_ns = TRANSFER_TIMEOUT_NS;
+    base_buf_init(&native->receive, RECEIVE_SIZE);
+    base_buf_init(&native->spare_assembly, DECODED_MAX);
+    base_buf_init(&native->spare_plain, DECODED_MAX);
+    nodei_events_init(native);
+    struct net_stream_server_config config = server_config(node);
+    config.ctx = native;
+    int rc = nodei_limits_init(&native->limits, &node->settings, err);
+    if (rc == BASE_OK)
+        rc = nodei_prepared_cache_init(&native->prepared, node->settings.prepared_statements_size,
+                                       err);
+    if (rc == BASE_OK && base_buf_reserve(&native->receive, RECEIVE_SIZE) != BASE_OK)
+        rc = base_err_no_memory(err, "native protocol");
+    if (rc == BASE_OK)
+        rc = net_stream_server_open(native->loop, &config, &native->server, err);
+    if (rc != BASE_OK) {
+        free_native(native);
+        return rc;
+    }
+    uint16_t port = net_stream_server_port(native->server);
+    nodei_events_publish(native);
+    nodei_native_announce(node, node->cluster->repl, port);
+    base_logf(node->log, BASE_LOG_INFO, "serving CQL on %s:%u%s", config.host, port,
+              config.tls.certificate ? config.tls_optional ? " (TLS or not)" : " (TLS)" : "");
+    if (is_open_to_all(node))
+        base_logf(node->log, BASE_LOG_WARN,
+                  "allow_all_beyond_loopback: any client that reaches port %u can read and write "
+                  "all tables",
+                  port);
+    nodei_certificates_watch(node->cluster, NODEI_LISTENER_CLIENT,
+                             net_stream_server_get_tls(native->server));
+    *out = native;
+    return BASE_OK;
+}
+
+void nodei_native_stop(struct nodei_native *native)
+{
+    struct nodei_native_conn *next;
+    if (!native || !net_stream_server_port(native->server))
+        return;
+    nodei_native_announce(native->node, native->node->cluster->repl, 0);
+    net_stream_server_stop(native->server);
+    for (struct nodei_native_conn *c = native->conns; c; c = next) {
+        next = c->next;
+        nodei_conn_end(c);
+    }
+}
+
+void nodei_native_close(struct nodei_native *native)
+{
+    if (!native)
+        return;
+    nodei_native_stop(native);
+    native->closed = true;
+    native->orphans++;      /* keeps the last connection from freeing `native` */
+    while (native->conns) { /* Write as much of this iteration's responses as the sockets accept. */
+        struct nodei_native_conn *c = native->conns;
+        nodei_conn_flush(c);
+        if (native->conns == c)
+            nodei_conn_close(c);
+    }
+    nodei_certificates_watch(native->node->cluster, NODEI_LISTENER_CLIENT, NULL);
+    net_stream_server_close(native->server);
+    native->server = NULL;
+    native->orphans--;
+    net_loop_cancel_hook(native->loop, &native->flush);
+    net_loop_disarm(native->loop, &native->sweep);
+    net_loop_disarm(native->loop, &native->again);
+    nodei_native_free_if_done(native);
+}
+
+uint16_t nodei_native_port(const struct nodei_native *native)
+{
+    return native->server ? net_stream_server_port(native->server) : 0;
+}
+
+void nodei_native_get_stats(const struct nodei_native *native, struct nodei_native_stats *out)
+{
+    *out = (struct nodei_native_stats){0};
+    if (!native)
+        return;
+    *out = native->stats;
+    out->connections = native->conn_count;
+    out->in_flight_bytes = native->limits.use.held[NODEI_POOL_REQUESTS];
+    out->response_bytes = native->limits.use.held[NODEI_POOL_RESPONSES];
+    out->read_bytes = native->node->cluster->read_admission.held;
+    out->reads_waiting = native->node->cluster->read_admission.waiting_count;
+    out->prepared = native->prepared.count;
+    out->prepared_bytes = native->prepared.size_bytes;
+    out->prepared_evicted = native->prepared.evicted;
+}
+
+void nodei_native_changed(struct nodei_native *native)
+{
+    if (native->closed)
+        return;
+    nodei_prepared_on_schema_change(&native->prepared, node_schema_epoch(native->node));
+    nodei_events_publish(native);
+}
+
+void nodei_native_prepared(const struct nodei_native *native, uint64_t *count, uint64_t *evicted,
+                           void (*each)(void *ctx, struct base_slice id, struct base_slice keyspace,
+                                        struct base_slice text),
+                           void *ctx)
+{
+    *count = native->prepared.count;
+    *evicted = native->prepared.evicted;
+    for (const struct nodei_prepared *p = each ? native->prepared.newest : NULL; p; p = p->older)
+        each(ctx, base_slice(p->id, sizeof p->id), p->keyspace, p->text);
+}
+
+void nodei_native_clients(struct nodei_native *native,
+                          void (*each)(void *ctx, const struct nodei_native_client *client),
+                          void *ctx)
+{
+    for (const struct nodei_native_conn *c = native->conns; c; c = c->next) {
+        struct nodei_native_client client = {
+            .port = c->port,
+            .protocol_version = c->version,
+            .username = c->client.principal ? c->client.principal->role : "anonymous",
+            .driver_name = c->driver_name ? c->driver_name : "",
+            .driver_version = c->driver_version ? c->driver_version : "",
+            .keyspace = c->client.keyspace,
+            .request_count = c->requests_total,
+            .stage = c->stage == NODEI_NATIVE_READY ? "ready"
+                     : c->stage == NODEI_NATIVE_NEW ? "establishing"
+                                                    : "authenticating",
+            .tls = net_stream_is_tls(&c->stream),
+        };
+        memcpy(client.address, c->client.address, sizeof client.address);
+        each(ctx, &client);
+    }
+}
+
+/* The service. */
+
+static int check(struct nodei_cluster *cluster, struct base_err *err)
+{
+    cluster->serves_clients = nodei_native_is_wanted(cluster->node, cluster->is_daemon);
+    return cluster->serves_clients ? nodei_native_check(cluster->node, err) : BASE_OK;
+}
+
+struct nodei_native *nodei_native_get_state(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_native_service);
+}
+
+static void view_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
+{
+    nodei_native_get_stats(nodei_native_get_state(cluster), out);
+}
+
+static void view_clients(struct nodei_cluster *cluster,
+                         void (*each)(void *ctx, const struct nodei_native_client *client),
+                         void *ctx)
+{
+    nodei_native_clients(nodei_native_get_state(cluster), each, ctx);
+}
+
+static void view_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
+                          void (*each)(void *ctx, struct base_slice id, struct base_slice keyspace,
+                                       struct base_slice text),
+                          void *ctx)
+{
+    nodei_native_prepared(nodei_native_get_state(cluster), count, evicted, each, ctx);
+}
+
+static const struct nodei_client_view view = {view_stats, view_clients, view_prepared};
+
+/* Opens the listener when the node becomes a member and stops it when the node has drained. A
+ * daemon exits if it cannot open the listener. */
+static void look(struct nodei_cluster *cluster)
+{
+    struct base_err err = {0};
+    struct nodei_native *native = nodei_native_get_state(cluster);
+    enum repl_stage stage = repl_stage(cluster->repl);
+    if (stage == REPL_DRAINED)
+        nodei_native_stop(native);
+    if (stage == REPL_MEMBER && cluster->serves_clients && !native && !cluster->close_deadline_ns) {
+        if (nodei_native_open(cluster->node, &native, &err) != BASE_OK) {
+            cluster->serves_clients = false;
+            nodei_cluster_refuse(cluster, err.text);
+            return;
+        }
+        nodei_service_set_state(cluster, &nodei_native_service, native);
+        cluster->view = &view;
+    }
+    if (native)
+        nodei_native_changed(native);
+}
+
+static void stop(struct nodei_cluster *cluster)
+{
+    nodei_native_stop(nodei_native_get_state(cluster));
+}
+
+static void close_native(struct nodei_cluster *cluster)
+{
+    nodei_native_close(nodei_native_get_state(cluster));
+    nodei_service_set_state(cluster, &nodei_native_service, NULL);
+    cluster->view = NULL;
+}
+
+const struct nodei_service nodei_native_service = {
+    .check = check, .look = look, .stop = stop, .close = close_native};

@@ -1,0 +1,114 @@
+/* The PREPARE message. A short statement is prepared on the loop, a long one on the offload
+ * thread. */
+#include "cql/exec.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "server/native/native_private.h"
+
+static void respond_prepared(struct nodei_native_conn *conn, int16_t stream, int rc,
+                             struct nodei_prepared *made, const struct base_err *err)
+{
+    struct base_buf body;
+    base_buf_init(&body, 64u << 20);
+    if (rc == BASE_OK) {
+        made = nodei_prepared_intern(&conn->native->prepared, made);
+        struct cql_prepared_info info = {.id = base_slice(made->id, BASE_DIGEST_LEN),
+                                         .result_metadata_id =
+                                             base_slice(made->metadata_id, BASE_DIGEST_LEN)};
+        info.bind_count = cql_prepared_binds(made->prepared, &info.binds);
+        info.pk_count = cql_prepared_pk_binds(made->prepared, &info.pk_indexes);
+        info.column_count = cql_prepared_columns(made->prepared, &info.columns);
+        rc = cql_put_prepared(&body, conn->version, &info);
+        nodei_prepared_mark_known(&conn->known_prepared, made);
+    }
+    if (rc == BASE_OK) {
+        nodei_conn_respond(conn, CQL_OPCODE_RESULT, stream, base_buf_view(&body));
+    } else {
+        struct cql_error error;
+        cql_error_make(rc, err, NULL, &error);
+        nodei_conn_respond_error(conn, stream, &error);
+    }
+    nodei_prepared_release(made);
+    base_buf_fini(&body);
+}
+
+/* An offloaded PREPARE. It is allocated in the arena of its request. */
+struct preparation {
+    struct nodei_long_job job;
+    struct nodei_native_request *r;
+    struct nodei_prepared *made;
+    int rc;
+    struct base_err err;
+};
+
+static void run_offloaded_prepare(struct nodei_long_job *job)
+{
+    struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
+    p->rc = nodei_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace, &p->made,
+                                &p->err);
+}
+
+static void finish_offloaded_prepare(struct nodei_long_job *job)
+{
+    struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
+    struct nodei_native_request *r = p->r;
+    r->away = false;
+    if (r->conn->dead)
+        nodei_prepared_release(p->made);
+    else
+        respond_prepared(r->conn, r->stream, p->rc, p->made, &p->err);
+    nodei_request_end(r);
+}
+
+static void prepare_long(struct nodei_native_request *r)
+{
+    struct cql_prepare_request request;
+    struct base_err err = {0};
+    struct preparation *p = base_arena_zalloc(&r->arena, sizeof *p);
+    int rc = p ? cql_get_prepare(r->conn->version, base_buf_view(&r->body), &request, &err)
+               : base_err_no_memory(&err, NULL);
+    if (rc == BASE_OK) {
+        r->text = request.text;
+        r->options.keyspace = request.keyspace;
+        rc = nodei_request_set_keyspace(r, &err);
+    }
+    if (rc != BASE_OK) {
+        nodei_request_respond_error(r, rc, &err, NULL);
+        nodei_request_end(r);
+        return;
+    }
+    p->r = r;
+    p->job.run = run_offloaded_prepare;
+    p->job.done = finish_offloaded_prepare;
+    r->away = nodei_long_work_submit(&r->conn->native->node->cluster->long_work, &p->job,
+                                     &r->conn->long_turn);
+    if (!r->away) { /* Without the thread, prepare on the loop and delay other clients. */
+        run_offloaded_prepare(&p->job);
+        finish_offloaded_prepare(&p->job);
+    }
+}
+
+void nodei_prepare_handle(struct nodei_native_conn *conn, const struct cql_message *m)
+{
+    struct nodei_native *native = conn->native;
+    struct cql_prepare_request request;
+    struct nodei_prepared *made = NULL;
+    struct base_err err = {0};
+    int rc = cql_get_prepare(conn->version, m->body, &request, &err);
+    if (rc != BASE_OK) {
+        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+        return;
+    }
+    if (m->body.len >= NODEI_LONG_REQUEST) {
+        struct nodei_native_request *r = nodei_request_begin(conn, m);
+        if (r)
+            prepare_long(r);
+        return;
+    }
+    native->stats.requests++;
+    rc = nodei_prepared_make(native->node, request.text,
+                             request.keyspace.data ? request.keyspace
+                                                   : base_slice_str(conn->client.keyspace),
+                             &made, &err);
+    respond_prepared(conn, m->stream, rc, made, &err);
+}

@@ -1,0 +1,387 @@
+/* Prepared statement cache. Each node has one, with a limit in bytes and LRU eviction.
+ *
+ * Invariants:
+ *  1. An id is 16 bytes of XXH3 over the session's keyspace (if the statement names none) and the
+ *     text, so it is the same on every node.
+ *  2. The plan of an entry is immutable. After a schema change, the plan and its schema snapshot
+ *     are released as soon as no request uses them. Only the latest snapshot and those of requests
+ *     in progress are therefore retained. The text stays, the id remains valid, and the next use
+ *     replaces the entry with a new one.
+ *  3. An entry is invalidated when the definition of its table changes or the statement can no
+ *     longer be prepared. Clients then get UNPREPARED, prepare it again, and receive the new
+ *     columns or the error. The invalidated entry stays cached without a plan, for invariant 4.
+ *  4. The first client that prepares the statement again makes the id valid for all clients,
+ *     including those with stale metadata. An entry therefore records whether its columns or bind
+ *     markers have ever changed (`columns_moved`, `binds_moved`). If so, a connection may execute
+ *     it only after preparing the current form (nodei_prepared_known()). Protocol v5 detects
+ *     changed columns itself, by the result metadata id. */
+#include "cql/cql.h"
+#include "cql/exec.h"
+#include "node/client.h"
+#include "node/system/system.h"
+#include "server/native/native_private.h"
+
+enum { BUCKETS = 4096 };
+
+int nodei_prepared_cache_init(struct nodei_prepared_cache *cache, size_t size_bytes_max,
+                              struct base_err *err)
+{
+    memset(cache, 0, sizeof *cache);
+    cache->size_bytes_max = size_bytes_max;
+    cache->buckets = calloc(BUCKETS, sizeof *cache->buckets);
+    if (!cache->buckets)
+        return base_err_no_memory(err, "prepared statements");
+    cache->bucket_count = BUCKETS;
+    return BASE_OK;
+}
+
+static void release_plan(struct nodei_prepared *p)
+{
+    if (p->schema)
+        base_schema_release(p->schema);
+    p->schema = NULL;
+    p->prepared = NULL;
+    base_arena_fini(&p->arena);
+}
+
+static size_t size_without_plan(const struct nodei_prepared *p)
+{
+    return sizeof *p + p->text.len + p->keyspace.len;
+}
+
+/* Releases the plan of an outdated entry that only the cache references. The text remains. */
+static void drop_outdated_plan(struct nodei_prepared *p)
+{
+    BASE_ASSERT(p->refs == 1 && p->cache && p->outdated);
+    if (!p->prepared)
+        return;
+    release_plan(p);
+    BASE_ASSERT(p->cache->size_bytes >= p->size_bytes && p->size_bytes >= size_without_plan(p));
+    p->cache->size_bytes -= p->size_bytes - size_without_plan(p);
+    p->size_bytes = size_without_plan(p);
+}
+
+void nodei_prepared_release(struct nodei_prepared *p)
+{
+    if (!p)
+        return;
+    if (--p->refs == 1 && p->cache && p->outdated)
+        drop_outdated_plan(p);
+    if (p->refs > 0)
+        return;
+    release_plan(p);
+    free((void *)(uintptr_t)p->text.data);
+    free((void *)(uintptr_t)p->keyspace.data);
+    free(p);
+}
+
+void nodei_prepared_on_schema_change(struct nodei_prepared_cache *cache, uint64_t epoch)
+{
+    if (cache->epoch == epoch)
+        return;
+    cache->epoch = epoch;
+    for (struct nodei_prepared *p = cache->newest; p; p = p->older) {
+        p->outdated = p->outdated || p->epoch != epoch;
+        if (p->outdated && p->refs == 1)
+            drop_outdated_plan(p);
+    }
+}
+
+/* Hash table and LRU list. */
+
+static struct nodei_prepared **bucket_of(struct nodei_prepared_cache *cache,
+                                         const uint8_t id[BASE_DIGEST_LEN])
+{
+    return &cache->buckets[base_get_le64(id) % cache->bucket_count];
+}
+
+static void unlink_use(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+{
+    *(p->newer ? &p->newer->older : &cache->newest) = p->older;
+    *(p->older ? &p->older->newer : &cache->oldest) = p->newer;
+    p->newer = p->older = NULL;
+}
+
+static void link_use(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+{
+    p->older = cache->newest;
+    *(p->older ? &p->older->newer : &cache->oldest) = p;
+    cache->newest = p;
+}
+
+static void remove_entry(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+{
+    struct nodei_prepared **at = bucket_of(cache, p->id);
+    while (*at != p) {
+        BASE_ASSERT(*at);
+        at = &(*at)->chain;
+    }
+    *at = p->chain;
+    unlink_use(cache, p);
+    BASE_ASSERT(cache->count > 0 && cache->size_bytes >= p->size_bytes);
+    cache->count--;
+    cache->size_bytes -= p->size_bytes;
+    p->cache = NULL;
+    nodei_prepared_release(p);
+}
+
+/* Inserts `p`, adds a reference for the cache, and evicts other entries to meet the size limit. */
+static void insert_entry(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+{
+    struct nodei_prepared **bucket = bucket_of(cache, p->id);
+    p->refs++;
+    p->cache = cache;
+    p->chain = *bucket;
+    *bucket = p;
+    link_use(cache, p);
+    cache->count++;
+    cache->size_bytes += p->size_bytes;
+    while (cache->size_bytes > cache->size_bytes_max && cache->oldest != p) {
+        remove_entry(cache, cache->oldest);
+        cache->evicted++;
+    }
+}
+
+void nodei_prepared_cache_fini(struct nodei_prepared_cache *cache)
+{
+    while (cache->oldest)
+        remove_entry(cache, cache->oldest);
+    free(cache->buckets);
+    cache->buckets = NULL;
+}
+
+static struct nodei_prepared *find_prepared(struct nodei_prepared_cache *cache,
+                                            const uint8_t id[BASE_DIGEST_LEN])
+{
+    struct nodei_prepared *p = *bucket_of(cache, id);
+    while (p && memcmp(p->id, id, BASE_DIGEST_LEN) != 0)
+        p = p->chain;
+    return p;
+}
+
+/* Preparing. */
+
+static bool has_parts(const struct cql_statement *statement)
+{
+    return statement->kind == CQL_BATCH || statement->kind == CQL_TRANSACTION;
+}
+
+/* Returns true if the statement's meaning depends on the session's keyspace. */
+static bool needs_keyspace(const struct cql_statement *statement)
+{
+    if (!has_parts(statement))
+        return !statement->target.keyspace.data;
+    for (const struct cql_statement *s = statement->modify.statements; s; s = s->next)
+        if (!s->target.keyspace.data)
+            return true;
+    return false;
+}
+
+static int make_id(struct nodei_prepared *p, const struct cql_statement *statement)
+{
+    struct base_buf buf;
+    base_buf_init(&buf, CQL_TEXT_LEN_MAX + 2 * BASE_NAME_LEN_MAX);
+    int rc = needs_keyspace(statement) ? base_buf_put_slice(&buf, p->keyspace) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = base_buf_put_u8(&buf, 0);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&buf, p->text);
+    if (rc == BASE_OK)
+        base_digest(buf.data, buf.len, p->id);
+    base_buf_fini(&buf);
+    return rc;
+}
+
+/* Copies `from` to the heap rather than the arena, because the copy outlives the plan. */
+static bool copy(struct base_slice from, struct base_slice *to)
+{
+    uint8_t *bytes = malloc(from.len + 1);
+    if (!bytes)
+        return false;
+    if (from.len)
+        memcpy(bytes, from.data, from.len);
+    *to = base_slice(bytes, from.len);
+    return true;
+}
+
+int nodei_put_table_fingerprint(struct base_buf *buf, const struct base_table *table)
+{
+    uint8_t columns_id[BASE_DIGEST_LEN];
+    struct cql_column_spec *columns = calloc(table->column_count, sizeof *columns);
+    if (!columns)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < table->column_count; i++)
+        columns[i] = (struct cql_column_spec){table->keyspace, table->name, table->columns[i].name,
+                                              table->columns[i].type};
+    int rc = cql_metadata_id(columns, table->column_count, columns_id);
+    free(columns);
+    if (rc == BASE_OK)
+        rc = base_buf_put(buf, table->id.b, sizeof table->id.b);
+    if (rc == BASE_OK)
+        rc = base_buf_put(buf, columns_id, sizeof columns_id);
+    const uint32_t numbers[] = {table->next_column_id,
+                                table->next_index_id,
+                                (uint32_t)table->index_count,
+                                (uint32_t)table->options.gc_grace_s,
+                                (uint32_t)table->options.default_time_to_live_s,
+                                table->options.transactional};
+    return rc == BASE_OK ? base_buf_put(buf, numbers, sizeof numbers) : rc;
+}
+
+static int make_definition(struct nodei_prepared *p, const struct cql_statement *statement)
+{
+    const struct cql_statement *s = has_parts(statement) ? statement->modify.statements : statement;
+    struct base_buf buf;
+    int rc = BASE_OK;
+    base_buf_init(&buf, SIZE_MAX / 4);
+    for (; s && rc == BASE_OK; s = s->next) {
+        const struct base_table *table = base_schema_table(
+            p->schema, s->target.keyspace.data ? s->target.keyspace : p->keyspace, s->target.name);
+        if (table)
+            rc = nodei_put_table_fingerprint(&buf, table);
+    }
+    if (rc == BASE_OK)
+        base_digest(buf.data, buf.len, p->definition_id);
+    base_buf_fini(&buf);
+    return rc;
+}
+
+static int fill_prepared(struct nodei_prepared *p, struct node *node, struct base_slice text,
+                         struct base_slice keyspace, struct base_err *err)
+{
+    struct cql_statement *statement;
+    const struct cql_column_spec *columns, *binds;
+    if (!copy(text, &p->text) || !copy(keyspace, &p->keyspace))
+        return base_err_no_memory(err, NULL);
+    int rc = cql_parse(&p->arena, p->text, &statement, err);
+    if (rc != BASE_OK)
+        return rc;
+    p->schema = node_schema(node);
+    p->epoch = p->schema->epoch;
+    const struct cql_context context = {
+        .schema = p->schema, .system = nodei_system_schema(), .keyspace = p->keyspace};
+    rc = cql_prepare(&p->arena, statement, &context, &p->prepared, err);
+    if (rc != BASE_OK)
+        return rc;
+    size_t column_count = cql_prepared_columns(p->prepared, &columns);
+    size_t bind_count = cql_prepared_binds(p->prepared, &binds);
+    rc = cql_metadata_id(columns, column_count, p->metadata_id);
+    if (rc == BASE_OK)
+        rc = cql_metadata_id(binds, bind_count, p->binds_id);
+    if (rc == BASE_OK)
+        rc = make_definition(p, statement);
+    if (rc == BASE_OK)
+        rc = make_id(p, statement);
+    p->size_bytes = size_without_plan(p) + p->arena.size_bytes;
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
+}
+
+int nodei_prepared_make(struct node *node, struct base_slice text, struct base_slice keyspace,
+                        struct nodei_prepared **out, struct base_err *err)
+{
+    struct nodei_prepared *p = calloc(1, sizeof *p);
+    *out = NULL;
+    if (!p)
+        return base_err_no_memory(err, "prepare");
+    p->refs = 1;
+    base_arena_init(&p->arena);
+    int rc = fill_prepared(p, node, text, keyspace, err);
+    if (rc != BASE_OK)
+        nodei_prepared_release(p);
+    else
+        *out = p;
+    return rc;
+}
+
+/* Replaces `old` with `by` in the cache and records whether the metadata has changed. */
+static void replace(struct nodei_prepared_cache *cache, struct nodei_prepared *old,
+                    struct nodei_prepared *by)
+{
+    by->columns_moved =
+        old->columns_moved || memcmp(by->metadata_id, old->metadata_id, BASE_DIGEST_LEN) != 0;
+    by->binds_moved = old->binds_moved || memcmp(by->binds_id, old->binds_id, BASE_DIGEST_LEN) != 0;
+    remove_entry(cache, old);
+    insert_entry(cache, by);
+}
+
+struct nodei_prepared *nodei_prepared_intern(struct nodei_prepared_cache *cache,
+                                             struct nodei_prepared *made)
+{
+    struct nodei_prepared *old = find_prepared(cache, made->id);
+    if (old && old->epoch == made->epoch && !old->is_void) {
+        nodei_prepared_release(made);
+        made = old;
+        made->refs++;
+        unlink_use(cache, made);
+        link_use(cache, made);
+    } else if (old) {
+        replace(cache, old, made);
+    } else {
+        insert_entry(cache, made);
+    }
+    return made;
+}
+
+/* Prepares `old` again after a schema change and returns its replacement. Returns NULL if the
+ * statement is now invalid or memory is short. */
+static struct nodei_prepared *reprepare(struct nodei_prepared_cache *cache, struct node *node,
+                                        struct nodei_prepared *old)
+{
+    struct nodei_prepared *again;
+    int rc = nodei_prepared_make(node, old->text, old->keyspace, &again, NULL);
+    if (rc == BASE_OK && memcmp(again->definition_id, old->definition_id, BASE_DIGEST_LEN) == 0) {
+        replace(cache, old, again);
+        return again;
+    }
+    nodei_prepared_release(again);
+    old->is_void = rc != BASE_E_NOMEM;
+    return NULL;
+}
+
+struct nodei_prepared *nodei_prepared_find(struct nodei_prepared_cache *cache, struct node *node,
+                                           struct base_slice id)
+{
+    struct nodei_prepared *p = id.len == BASE_DIGEST_LEN ? find_prepared(cache, id.data) : NULL;
+    if (!p || p->is_void)
+        return NULL;
+    if (p->epoch != node_schema_epoch(node))
+        return reprepare(cache, node, p);
+    p->refs++;
+    if (cache->newest != p) {
+        unlink_use(cache, p);
+        link_use(cache, p);
+    }
+    return p;
+}
+
+/* Metadata known to a connection. */
+
+static uint64_t known_key(const struct nodei_prepared *p)
+{
+    return base_get_le64(p->id) ^ base_get_le64(p->metadata_id) ^ base_get_le64(p->binds_id + 8);
+}
+
+void nodei_prepared_mark_known(struct nodei_prepared_known *known_prepared,
+                               const struct nodei_prepared *p)
+{
+    if (!p->columns_moved && !p->binds_moved)
+        return;
+    if (!known_prepared->keys)
+        known_prepared->keys = calloc(NODEI_PREPARED_KNOWN_MAX, sizeof *known_prepared->keys);
+    /* Without memory for the keys, the client will have to prepare the statement again. */
+    if (known_prepared->keys)
+        known_prepared->keys[known_prepared->count++ % NODEI_PREPARED_KNOWN_MAX] = known_key(p);
+}
+
+bool nodei_prepared_known(const struct nodei_prepared_known *known_prepared,
+                          const struct nodei_prepared *p, bool needs_columns)
+{
+    if (!p->binds_moved && !(p->columns_moved && needs_columns))
+        return true;
+    size_t count = known_prepared->count < NODEI_PREPARED_KNOWN_MAX ? known_prepared->count
+                                                                    : NODEI_PREPARED_KNOWN_MAX;
+    for (size_t i = 0; i < count; i++)
+        if (known_prepared->keys[i] == known_key(p))
+            return true;
+    return false;
+}

@@ -1,0 +1,509 @@
+/* Input of a native protocol connection. Reads bytes, decodes messages and dispatches them.
+ *
+ * Invariants:
+ *  1. An idle connection has no buffers. Input goes through the listener's shared receive buffer,
+ *     and only the unconsumed rest is copied.
+ *  2. One loop iteration reads at most RECEIVE_SIZE bytes from a connection and processes about
+ *     TURN_WORK of messages before it moves on to other connections.
+ *  3. A message is processed only if there is capacity for it, and capacity for a long one is
+ *     reserved before its bytes are collected (limits.c). Otherwise the message stays buffered and
+ *     the socket is not read.
+ *  4. Until the client has logged in, messages are limited to UNAUTHENTICATED_MESSAGE_MAX. Input
+ *     from that phase is wiped from every buffer in which it was received, decoded or stored. */
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+#include "server/native/native_private.h"
+
+#include <strings.h>
+
+#define SCHEMA_POLL_NS UINT64_C(500000)
+
+enum {
+    RECEIVE_SIZE = 64 << 10,
+    OUT_HIGH = 1 << 20, /* Reading pauses at OUT_HIGH unwritten bytes and resumes below OUT_LOW. */
+    OUT_LOW = 256 << 10,
+    KEEP_SIZE = 256 << 10,
+    UNAUTHENTICATED_MESSAGE_MAX = 128 << 10,
+    /* Limit in bytes on the expected responses to requests in progress. It applies from
+     * FEW_REQUESTS requests on. */
+    EXPECTED_MAX = 2 << 20,
+    FEW_REQUESTS = 8,
+    REQUESTS_PER_CONN_MAX = 16384,
+    TURN_WORK = 512, /* in units of work_of(); a few milliseconds */
+    /* Messages of this size share one TURN_WORK across all connections. Shorter ones count per
+     * connection. */
+    LONG_MESSAGE = 16384
+};
+
+void nodei_conn_limit_messages(struct nodei_native_conn *conn)
+{
+    const struct nodei_native *native = conn->native;
+    size_t most = native->node->settings.native_frame_size_max,
+           room = native->limits.share[NODEI_POOL_REQUESTS] - NODEI_REQUEST_COST;
+    if (most > room)
+        most = room;
+    if (conn->stage != NODEI_NATIVE_READY && most > UNAUTHENTICATED_MESSAGE_MAX)
+        most = UNAUTHENTICATED_MESSAGE_MAX;
+    conn->in.frame_size_max = (uint32_t)most;
+}
+
+/* Takes the protocol version from `m`. This happens for every message until the response to
+ * STARTUP, because a client may send OPTIONS in one version and STARTUP in another. If the version
+ * is unsupported, sends an error, ends the connection and returns false. */
+static bool take_version(struct nodei_native_conn *conn, const struct cql_message *m)
+{
+    bool known = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
+    /* A client of version 1 or 2 gets the error in its own version. */
+    conn->out.version =
+        m->version && m->version <= CQL_WIRE_VERSION_MAX ? m->version : CQL_WIRE_VERSION_MAX;
+    if (known) {
+        conn->version = m->version;
+        return true;
+    }
+    if (m->version == CQL_WIRE_VERSION_MAX + 1 && !(m->flags & CQL_FLAG_USE_BETA))
+        nodei_conn_respond_code(
+            conn, m->stream, CQL_ERROR_PROTOCOL,
+            "Beta version of the protocol used (%u/v%u-beta), but USE_BETA flag is unset",
+            m->version, m->version);
+    else
+        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
+                                "Invalid or unsupported protocol version (%u); supported versions "
+                                "are (3/v3, 4/v4, 5/v5)",
+                                m->version);
+    nodei_conn_end(conn);
+    return false;
+}
+
+/* Estimates the CPU cost of a message. Parsing CQL text is the expensive part. */
+static size_t work_of(const struct cql_message *m)
+{
+    bool has_text = m->opcode == CQL_OPCODE_QUERY || m->opcode == CQL_OPCODE_PREPARE ||
+                    m->opcode == CQL_OPCODE_BATCH;
+    return (has_text ? 8 : 1) + m->body.len / 1024;
+}
+
+/* Returns true if this loop iteration has used up its budget for long messages. */
+static bool is_work_budget_spent(struct nodei_native *native)
+{
+    uint64_t turn_ns = net_loop_now(native->loop).ns;
+    if (native->turn_ns != turn_ns)
+        native->turn_work = 0;
+    native->turn_ns = turn_ns;
+    return native->turn_work >= TURN_WORK;
+}
+
+static void take_message(struct nodei_native_conn *conn, struct cql_message *m)
+{
+    if (!conn->in.version && !take_version(conn, m))
+        return;
+    conn->requests_total++;
+    if (!nodei_startup_handle(conn, m))
+        nodei_request_handle(conn, m);
+}
+
+/* Responds to a framing error and ends the connection, whose input cannot be decoded any
+ * further. */
+static void reject_malformed(struct nodei_native_conn *conn, const struct cql_message *m,
+                             const struct base_err *err)
+{
+    bool is_ours = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
+    if (!conn->in.version && m->version && !is_ours) {
+        (void)take_version(conn, m);
+        return;
+    }
+    if (!conn->in.version)
+        conn->out.version = is_ours ? m->version : CQL_WIRE_VERSION_MAX;
+    nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", base_err_text(err));
+    nodei_conn_end(conn);
+}
+
+void nodei_conn_refuse_overloaded(struct nodei_native_conn *conn, int16_t stream)
+{
+    const struct nodei_native *native = conn->native;
+    const size_t *all = native->limits.use.held, *own = conn->address->use.held;
+    conn->native->stats.overloaded++;
+    nodei_conn_respond_code(conn, stream, CQL_ERROR_OVERLOADED,
+                            "Server is in overloaded state: %zu bytes of requests and %zu of "
+                            "responses are in flight, %zu and %zu for this address",
+                            all[NODEI_POOL_REQUESTS], all[NODEI_POOL_RESPONSES],
+                            own[NODEI_POOL_REQUESTS], own[NODEI_POOL_RESPONSES]);
+}
+
+/* Rejects an oversized message, which the decoder then skips. If the handshake is not complete, the
+ * connection is ended instead. */
+static void reject_too_big(struct nodei_native_conn *conn, const struct cql_message *m,
+                           const struct base_err *err)
+{
+    struct nodei_native *native = conn->native;
+    if (conn->stage != NODEI_NATIVE_READY) {
+        reject_malformed(conn, m, err);
+    } else if (conn->in.frame_size_max == native->node->settings.native_frame_size_max) {
+        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_INVALID, "%s", base_err_text(err));
+    } else {
+        native->stats.overloaded++;
+        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED,
+                                "Server is in overloaded state: a message of this size is never "
+                                "taken (%s); see native_transport_max_request_data_in_flight",
+                                base_err_text(err));
+    }
+}
+
+/* Admission. */
+
+static size_t unwritten(const struct nodei_native_conn *conn)
+{
+    return conn->out.bytes.len - conn->sent;
+}
+
+/* Returns the bytes to charge for the next message in `rest`. If its length is not known yet, the
+ * bytes received so far stand in for it. */
+static size_t need_of(const struct nodei_native_conn *conn, struct base_slice rest)
+{
+    size_t incoming = cql_wire_incoming(&conn->in, rest);
+    return (incoming > rest.len ? incoming : rest.len) + NODEI_REQUEST_COST;
+}
+
+static enum nodei_capacity check_capacity(const struct nodei_native_conn *conn, size_t need)
+{
+    bool waited = conn->waits || conn->held_back;
+    bool expects_much = conn->request_count >= FEW_REQUESTS &&
+                        conn->request_count * (size_t)conn->typical_answer >= EXPECTED_MAX;
+    if (unwritten(conn) >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
+        conn->request_count >= REQUESTS_PER_CONN_MAX)
+        return NODEI_CAPACITY_CONN_FULL;
+    return nodei_limits_check(conn, need > conn->reserved ? need - conn->reserved : 0);
+}
+
+enum nodei_capacity nodei_conn_check_capacity(const struct nodei_native_conn *conn)
+{
+    return check_capacity(conn, conn->need);
+}
+
+/* Pauses the connection until there is capacity for `need` bytes. */
+static void wait_for_capacity(struct nodei_native_conn *conn, enum nodei_capacity room, size_t need)
+{
+    BASE_ASSERT(room != NODEI_CAPACITY_OK && !conn->waits);
+    conn->need = need;
+    conn->native->stats.paused++;
+    if (room == NODEI_CAPACITY_CONN_FULL)
+        conn->held_back = true;
+    else
+        nodei_limits_enqueue(conn);
+}
+
+/* Returns true if `unread` or the decoder's buffer may hold complete messages. */
+static bool has_more(const struct nodei_native_conn *conn)
+{
+    return conn->unread.len > 0 ||
+           (!conn->in.partial && conn->in.assembly_at < conn->in.assembly.len);
+}
+
+static void yield_to_others(struct nodei_native_conn *conn)
+{
+    conn->need = 0;
+    nodei_limits_enqueue(conn);
+    nodei_limits_resume_soon(conn->native);
+}
+
+/* Returns true, and makes the connection wait, if this node must first confirm that it has not
+ * missed a schema change (docs/decisions/0054). */
+static bool wait_for_schema(struct nodei_native_conn *conn)
+{
+    struct nodei_native *native = conn->native;
+    struct nodei_cluster *cluster = native->node->cluster;
+    struct repl_schema_check check = {.since_ns = net_loop_now(native->loop).ns};
+    if (BASE_LIKELY(check.since_ns < atomic_load(&cluster->schema_recheck_ns)) ||
+        conn->stage != NODEI_NATIVE_READY)
+        return false;
+    repl_check_schema(cluster->repl, &check);
+    if (!check.pending) {
+        atomic_store(&cluster->schema_recheck_ns, check.recheck_ns);
+        return false;
+    }
+    conn->need = 0;
+    nodei_limits_enqueue(conn);
+    if (!native->again.armed)
+        net_loop_arm(native->loop, &native->again, SCHEMA_POLL_NS);
+    return true;
+}
+
+static void resume_after_role(struct nodei_role_wait *wait)
+{
+    struct nodei_native_conn *conn = BASE_CONTAINER(wait, struct nodei_native_conn, role_wait);
+    if (!conn->dead)
+        nodei_limits_recheck(conn);
+    nodei_conn_release(conn);
+}
+
+/* Returns true, and makes the connection wait, if its role must be read again first. All messages
+ * that are pending had arrived by the time of the last read from the socket. */
+static bool wait_for_role(struct nodei_native_conn *conn)
+{
+    if (BASE_LIKELY(nodei_principal_is_current(conn->client.principal, conn->read_ns)))
+        return false;
+    conn->need = 0;
+    conn->held_back = true;
+    if (!conn->role_wait.is_waiting) {
+        conn->refs++;
+        conn->role_wait.done = resume_after_role;
+        nodei_principal_await(conn->client.principal, conn->read_ns, &conn->role_wait);
+    }
+    return true;
+}
+
+static void release_reservation(struct nodei_native_conn *conn)
+{
+    if (conn->reserved == 0)
+        return;
+    conn->reserved = 0;
+    nodei_limits_admit(conn, -1);
+}
+
+/* Reserves `need` bytes for a partly received message, or pauses the connection. */
+static void reserve_capacity(struct nodei_native_conn *conn, size_t need)
+{
+    if (conn->reserved >= need)
+        return;
+    enum nodei_capacity room = check_capacity(conn, need);
+    if (room != NODEI_CAPACITY_OK) {
+        wait_for_capacity(conn, room, need);
+        return;
+    }
+    if (conn->reserved == 0)
+        nodei_limits_admit(conn, 1);
+    conn->reserved = need;
+}
+
+/* Charges the buffered input or the reservation, whichever is larger, to the request pool. */
+static void count_in(struct nodei_native_conn *conn)
+{
+    size_t held = conn->unread.len + conn->in.assembly.len;
+    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &conn->in_counted,
+                        held > conn->reserved ? held : conn->reserved);
+}
+
+/* Dispatches the complete messages in `bytes` while there is capacity. Returns the number of bytes
+ * consumed. */
+static size_t take_messages(struct nodei_native_conn *conn, struct base_slice bytes)
+{
+    size_t at = 0, work = 0;
+    while (!conn->dead && !conn->closing) {
+        struct cql_message m;
+        struct base_err err;
+        base_err_clear(&err);
+        size_t used, wanted;
+        struct base_slice rest = base_slice(bytes.data + at, bytes.len - at);
+        bool pending = rest.len > 0 || conn->in.assembly_at < conn->in.assembly.len;
+        size_t need = need_of(conn, rest);
+        enum nodei_capacity room = pending ? check_capacity(conn, need) : NODEI_CAPACITY_OK;
+        if (room == NODEI_CAPACITY_CONN_FULL ||
+            (room == NODEI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
+            wait_for_capacity(conn, room, need);
+            break;
+        }
+        if (pending && (work >= TURN_WORK || (need >= LONG_MESSAGE && rest.len > 0 &&
+                                              is_work_budget_spent(conn->native)))) {
+            yield_to_others(conn);
+            break;
+        }
+        if (pending && (wait_for_schema(conn) || wait_for_role(conn)))
+            break;
+        /* Under overload, reject anything longer than a heartbeat. */
+        bool refuses = room == NODEI_CAPACITY_SHARED_FULL;
+        if (refuses)
+            conn->in.frame_size_max = 1;
+        enum cql_wire_step step = cql_wire_next(&conn->in, rest, &used, &wanted, &m, &err);
+        nodei_conn_limit_messages(conn);
+        at += used;
+        if (step == CQL_WIRE_MORE) {
+            rest = base_slice(bytes.data + at, bytes.len - at);
+            if (cql_wire_incoming(&conn->in, rest) > rest.len)
+                reserve_capacity(conn, need_of(conn, rest));
+            break;
+        }
+        conn->partial_since_ns = 0;
+        work += work_of(&m);
+        if (m.body.len >= LONG_MESSAGE) /* its execution is expensive too */
+            conn->native->turn_work += 4 * work_of(&m);
+        if (step == CQL_WIRE_MESSAGE)
+            take_message(conn, &m);
+        else if (step == CQL_WIRE_TOO_BIG && refuses)
+            nodei_conn_refuse_overloaded(conn, m.stream);
+        else if (step == CQL_WIRE_TOO_BIG)
+            reject_too_big(conn, &m, &err);
+        else
+            reject_malformed(conn, &m, &err);
+        if (!conn->dead)
+            release_reservation(conn);
+    }
+    return at;
+}
+
+/* Lends the listener's spare decoder buffers to the connection for one read if `there` is true, and
+ * takes them back otherwise. */
+static void swap_decoder_buffers(struct nodei_native_conn *conn, bool there)
+{
+    struct nodei_native *native = conn->native;
+    struct base_buf *own[2] = {&conn->in.assembly, &conn->in.plain},
+                    *lent[2] = {&native->spare_assembly, &native->spare_plain};
+    for (int i = 0; i < 2; i++) {
+        struct base_buf *from = there ? lent[i] : own[i], *to = there ? own[i] : lent[i];
+        bool used =
+            !there && i == 0 && (conn->in.partial || conn->in.assembly_at < conn->in.assembly.len);
+        if (used || !from->data || to->data || from->cap > KEEP_SIZE)
+            continue;
+        size_t from_max = from->len_max, to_max = to->len_max;
+        *to = *from;
+        to->len = 0;
+        to->len_max = to_max;
+        base_buf_init(from, from_max);
+    }
+    if (there)
+        return;
+    if (!conn->in.assembly.data) /* the buffer was returned */
+        conn->in.assembly_at = 0;
+    cql_wire_in_release(&conn->in);
+}
+
+/* Wipes the consumed part of `bytes` and its decoded copies, which may contain credentials. */
+static void wipe(struct nodei_native_conn *conn, struct base_slice bytes, size_t used)
+{
+    const struct cql_wire_in *in = &conn->in;
+    if (used)
+        explicit_bzero((void *)(uintptr_t)bytes.data, used);
+    if (conn->dead) /* closing wiped the other buffers */
+        return;
+    if (in->plain.data)
+        explicit_bzero(in->plain.data, in->plain.cap);
+    if (in->assembly.data && !in->partial)
+        explicit_bzero(in->assembly.data,
+                       in->assembly_at < in->assembly.len ? in->assembly_at : in->assembly.cap);
+}
+
+/* Preallocates the assembly buffer of an unauthenticated client, because growing it later would
+ * leave copies of credentials behind. Returns false if out of memory. */
+static bool preallocate_assembly(struct nodei_native_conn *conn)
+{
+    return !conn->in.segments || conn->in.assembly.len > 0 ||
+           base_buf_reserve(&conn->in.assembly, 2 * UNAUTHENTICATED_MESSAGE_MAX) == BASE_OK;
+}
+
+/* Saves the unconsumed rest of `bytes` in `unread`. `bytes` lies in `unread` if `kept` is set, and
+ * otherwise in the receive buffer. Returns false if out of memory. */
+static bool keep_rest(struct nodei_native_conn *conn, struct base_slice bytes, size_t used,
+                      bool kept)
+{
+    struct base_buf *unread = &conn->unread;
+    struct base_slice rest = base_slice(bytes.data + used, bytes.len - used);
+    if (rest.len == 0 || conn->closing) {
+        base_buf_fini(unread);
+        return true;
+    }
+    size_t expected = conn->in.segments ? 0 : cql_wire_incoming(&conn->in, rest);
+    if (conn->stage != NODEI_NATIVE_READY)
+        expected = UNAUTHENTICATED_MESSAGE_MAX + RECEIVE_SIZE;
+    else if (expected > conn->reserved)
+        expected = 0; /* it has no reservation */
+    if (!kept) {
+        base_buf_reset(unread);
+        if (expected > rest.len && base_buf_reserve(unread, expected) != BASE_OK)
+            return false;
+        return base_buf_put_slice(unread, rest) == BASE_OK;
+    }
+    memmove(unread->data, rest.data, rest.len);
+    unread->len = rest.len;
+    if (conn->stage != NODEI_NATIVE_READY)
+        explicit_bzero(unread->data + rest.len, used);
+    return expected <= rest.len || base_buf_reserve(unread, expected - rest.len) == BASE_OK;
+}
+
+/* Processes as much of `bytes` as can be admitted and saves the rest. `bytes` lies in `unread` if
+ * `kept` is set, and otherwise in the receive buffer. */
+static void consume(struct nodei_native_conn *conn, struct base_slice bytes, bool kept)
+{
+    bool secret = conn->stage != NODEI_NATIVE_READY;
+    swap_decoder_buffers(conn, true);
+    bool ok = !secret || preallocate_assembly(conn);
+    size_t used = ok ? take_messages(conn, bytes) : 0;
+    if (secret && !(conn->dead && kept))
+        wipe(conn, bytes, used);
+    if (conn->dead)
+        return;
+    swap_decoder_buffers(conn, false);
+    ok = ok && keep_rest(conn, bytes, used, kept);
+    if (secret && !kept && bytes.len)
+        explicit_bzero(conn->native->receive.data, bytes.len);
+    if (!ok) {
+        nodei_conn_close(conn);
+        return;
+    }
+    bool waits = conn->waits || conn->held_back,
+         partial = conn->unread.len > 0 || conn->in.partial || conn->in.discard;
+    if (!partial || waits)
+        conn->partial_since_ns = 0;
+    else if (!conn->partial_since_ns)
+        conn->partial_since_ns = net_loop_now(conn->native->loop).ns;
+    if (!partial)
+        release_reservation(conn);
+    count_in(conn);
+    nodei_conn_update_events(conn);
+}
+
+static void receive(struct nodei_native_conn *conn)
+{
+    struct nodei_native *native = conn->native;
+    size_t ask =
+        conn->reserved || nodei_limits_is_exempt(conn) ? 0 : RECEIVE_SIZE + NODEI_REQUEST_COST;
+    enum nodei_capacity room = check_capacity(conn, ask);
+    if (room == NODEI_CAPACITY_CONN_FULL ||
+        (room == NODEI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
+        wait_for_capacity(conn, room, RECEIVE_SIZE + NODEI_REQUEST_COST);
+        nodei_conn_update_events(conn);
+        return;
+    }
+    ssize_t n = net_stream_read(&conn->stream, native->receive.data, native->receive.cap);
+    if (n <= 0) {
+        if (n < 0)
+            nodei_conn_close(conn);
+        return;
+    }
+    conn->read_ns = net_loop_now(native->loop).ns;
+    struct base_slice bytes = base_slice(native->receive.data, (size_t)n);
+    bool kept = conn->unread.len > 0;
+    if (kept) {
+        int rc = base_buf_put_slice(&conn->unread, bytes);
+        if (conn->stage != NODEI_NATIVE_READY)
+            explicit_bzero(native->receive.data, (size_t)n);
+        if (rc != BASE_OK) {
+            nodei_conn_close(conn);
+            return;
+        }
+        bytes = base_buf_view(&conn->unread);
+    }
+    consume(conn, bytes, kept);
+}
+
+void nodei_conn_resume(struct nodei_native_conn *conn)
+{
+    BASE_ASSERT(!conn->dead && !conn->waits && !conn->held_back);
+    conn->refs++;
+    conn->need = 0;
+    if (conn->closing || !has_more(conn))
+        nodei_conn_update_events(conn);
+    else
+        consume(conn, base_buf_view(&conn->unread), true);
+    nodei_conn_release(conn);
+}
+
+void nodei_conn_ready(struct net_stream *stream, int events)
+{
+    struct nodei_native_conn *conn = BASE_CONTAINER(stream, struct nodei_native_conn, stream);
+    conn->refs++;
+    if (events & NET_WRITABLE)
+        nodei_conn_flush(conn);
+    if (!conn->dead && !conn->closing && !conn->waits && !conn->held_back &&
+        (events & NET_READABLE))
+        receive(conn);
+    nodei_conn_release(conn);
+}

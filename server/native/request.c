@@ -1,0 +1,783 @@
+/* Execution of QUERY, EXECUTE and BATCH messages; PREPARE is passed on to prepare.c. Any number of
+ * requests run concurrently, and responses are sent in order of completion.
+ *
+ * Invariants:
+ *  1. A request owns its body, values and result. None of them points into the receive buffer.
+ *  2. In the steady state a request allocates nothing, because requests are pooled together with
+ *     their arenas and buffers.
+ *  3. Every request gets exactly one response, unless its connection has closed.
+ *  4. A request starts only if it was admitted (receive.c). Otherwise it waits or is rejected with
+ *     OVERLOADED before it is decoded. A result grows while there is capacity. After that, a page
+ *     ends early and an unpaged result fails with OVERLOADED.
+ *  5. A long request is parsed, prepared and evaluated on the offload thread
+ *     (node/cluster/offload.h), with ports that defer the operations that need the loop. No other
+ *     thread touches the request meanwhile.
+ *  6. If the schema changed between binding and writing (STALE), nothing was written. The request
+ *     is bound again and retried, up to TRIES_MAX times. */
+#include "server/native/native_private.h"
+
+#include <unistd.h>
+
+#include "base/log.h"
+#include "cql/cql.h"
+#include "cql/exec.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/query/administer.h"
+#include "node/query/otlp.h"
+
+enum { POOL_MAX = 256, KEEP_BYTES = 64 << 10, LARGE_BYTES = 1 << 20, TRIES_MAX = 5 };
+/* Estimated memory per byte of a long request, for text once it is parsed and prepared (based on a
+ * list of numbers) and for bound values. */
+enum { TEXT_GROWS = 48, VALUES_GROW = 4 };
+#define RESULT_SIZE_MAX (256u << 20)
+
+/* The pool. */
+
+static struct nodei_native_request *take_request(struct nodei_native *native)
+{
+    struct nodei_native_request *r = native->spare_requests;
+    if (r) {
+        native->spare_requests = r->next;
+        native->spare_request_count--;
+        r->next = NULL;
+        return r;
+    }
+    r = calloc(1, sizeof *r);
+    if (!r)
+        return NULL;
+    base_arena_init(&r->arena);
+    base_buf_init(&r->body, SIZE_MAX / 4);
+    base_buf_init(&r->rows, RESULT_SIZE_MAX);
+    base_buf_init(&r->paging_state, 1 << 20);
+    return r;
+}
+
+static void free_request(struct nodei_native_request *r)
+{
+    base_arena_fini(&r->arena);
+    base_buf_fini(&r->body);
+    base_buf_fini(&r->rows);
+    base_buf_fini(&r->paging_state);
+    free(r);
+}
+
+void nodei_request_pool_free(struct nodei_native *native)
+{
+    while (native->spare_requests) {
+        struct nodei_native_request *r = native->spare_requests;
+        native->spare_requests = r->next;
+        free_request(r);
+    }
+    native->spare_request_count = 0;
+}
+
+static void keep_or_free(struct base_buf *buf)
+{
+    base_buf_reset(buf);
+    if (buf->cap > KEEP_BYTES)
+        base_buf_fini(buf);
+}
+
+/* Takes back the result's buffers and releases the prepared statements and the schema. */
+static void unbind(struct nodei_native_request *r)
+{
+    if (r->exec.result.rows.len_max) {
+        r->rows = r->exec.result.rows;
+        r->paging_state = r->exec.result.paging_state;
+        keep_or_free(&r->rows);
+        keep_or_free(&r->paging_state);
+    }
+    r->exec.result = (struct cql_result){0};
+    nodei_prepared_release(r->entry);
+    for (size_t i = 0; r->batch_entries && i < r->batch.statement_count; i++)
+        nodei_prepared_release(r->batch_entries[i]);
+    if (r->schema)
+        base_schema_release(r->schema);
+    r->entry = NULL;
+    r->batch_entries = NULL;
+    r->batch_items = NULL;
+    r->schema = NULL;
+    r->prepared = NULL;
+}
+
+/* An arena that is freed on the offload thread, because freeing it takes milliseconds. */
+struct discarded {
+    struct nodei_long_job job;
+    struct base_arena arena;
+};
+
+static void discard_run(struct nodei_long_job *job)
+{
+    base_arena_fini(&BASE_CONTAINER(job, struct discarded, job)->arena);
+}
+
+static void discard_done(struct nodei_long_job *job)
+{
+    free(BASE_CONTAINER(job, struct discarded, job));
+}
+
+static void discard(struct nodei_native_conn *conn, struct base_arena *arena)
+{
+    /* No job is submitted after the listener has closed. */
+    struct discarded *d = conn->native->closed ? NULL : malloc(sizeof *d);
+    uint64_t turn = 0; /* run it next, as other requests may wait for the memory */
+    if (d) {
+        *d = (struct discarded){{.run = discard_run, .done = discard_done}, *arena};
+        if (nodei_long_work_submit(&conn->native->node->cluster->long_work, &d->job, &turn)) {
+            base_arena_init(arena);
+            return;
+        }
+        free(d);
+    }
+    base_arena_fini(arena);
+}
+
+void nodei_request_end(struct nodei_native_request *r)
+{
+    struct nodei_native_conn *conn = r->conn;
+    struct nodei_native *native = conn->native;
+    nodei_trace_end(r->client);
+    if (r->client != &conn->client &&
+        r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
+        memcpy(conn->client.keyspace, r->client->keyspace, sizeof conn->client.keyspace);
+    conn->typical_answer -= conn->typical_answer / 4;
+    conn->typical_answer += (uint32_t)(r->exec.result.rows.len / 4);
+    unbind(r);
+    if (r->next)
+        r->next->prev = r->prev;
+    *(r->prev ? &r->prev->next : &conn->requests) = r->next;
+    BASE_ASSERT(conn->request_count > 0);
+    conn->request_count--;
+    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &r->counted, 0);
+    nodei_limits_charge(conn, NODEI_POOL_RESPONSES, &r->answer_counted, 0);
+    nodei_limits_admit(conn, -1);
+    keep_or_free(&r->body);
+    if (r->arena.size_bytes > LARGE_BYTES)
+        discard(conn, &r->arena);
+    else if (r->arena.size_bytes > KEEP_BYTES)
+        base_arena_fini(&r->arena);
+    else
+        base_arena_reset(&r->arena);
+    if (native->spare_request_count < POOL_MAX) {
+        r->prev = NULL;
+        r->next = native->spare_requests;
+        native->spare_requests = r;
+        native->spare_request_count++;
+    } else {
+        free_request(r);
+    }
+    if (conn->closing && !conn->requests)
+        nodei_conn_dirty(conn);
+    nodei_conn_release(conn);
+}
+
+/* Binding. */
+
+static int prepare_text(struct nodei_native_request *r, struct base_slice text,
+                        const struct cql_prepared **out, struct base_err *err)
+{
+    struct node *node = r->conn->native->node;
+    struct cql_statement *statement;
+    struct cql_prepared *prepared;
+    if (!r->schema)
+        r->schema = node_schema(node);
+    int rc = cql_parse(&r->arena, text, &statement, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct cql_context context = nodei_cql_context(node, "", r->schema);
+    context.keyspace = r->keyspace;
+    rc = cql_prepare(&r->arena, statement, &context, &prepared, err);
+    *out = prepared;
+    return rc;
+}
+
+/* Puts named values in the order of the bind markers. */
+static int order_values(struct nodei_native_request *r, const struct cql_value **out, size_t *count,
+                        struct base_err *err)
+{
+    const struct cql_query_options *o = &r->options;
+    const struct cql_column_spec *specs;
+    size_t n = cql_prepared_binds(r->prepared, &specs);
+    struct cql_value *ordered = base_arena_alloc(&r->arena, (n + 1) * sizeof *ordered);
+    if (!ordered)
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < n; i++) {
+        size_t at = 0;
+        while (at < o->value_count && !base_slice_equal(o->names[at], specs[i].name))
+            at++;
+        if (at == o->value_count)
+            return base_err_set(err, BASE_E_INVALID,
+                                "No value was given for the bind variable %.*s",
+                                BASE_SLICE_ARG(specs[i].name));
+        ordered[i] = o->values[at];
+    }
+    *out = ordered;
+    *count = n;
+    return BASE_OK;
+}
+
+/* Returns a reference to the statement `id`, or NULL if the client has to prepare it because it is
+ * unknown or the client's metadata may be stale. */
+static struct nodei_prepared *find_prepared(const struct nodei_native_request *r,
+                                            struct base_slice id)
+{
+    const struct nodei_native_conn *conn = r->conn;
+    struct nodei_native *native = conn->native;
+    struct nodei_prepared *entry = nodei_prepared_find(&native->prepared, native->node, id);
+    /* From v5 on, the client sends the id of the result metadata that it has. */
+    bool needs_columns = conn->version < 5 && r->options.skip_metadata;
+    if (!entry || nodei_prepared_known(&conn->known_prepared, entry, needs_columns))
+        return entry;
+    nodei_prepared_release(entry);
+    return NULL;
+}
+
+/* Looks up the prepared statements of an EXECUTE or BATCH. If one is missing, returns NOTFOUND and
+ * sets *unprepared to its id, because UNPREPARED has no error code of its own. */
+static int find_entries(struct nodei_native_request *r, struct base_slice *unprepared,
+                        struct base_err *err)
+{
+    if (r->opcode == CQL_OPCODE_EXECUTE) {
+        r->entry = find_prepared(r, r->id);
+        if (!r->entry) {
+            *unprepared = r->id;
+            return BASE_E_NOTFOUND;
+        }
+        r->prepared = r->entry->prepared;
+        r->keyspace = r->entry->keyspace;
+    }
+    if (r->opcode != CQL_OPCODE_BATCH)
+        return BASE_OK;
+    size_t count = r->batch.statement_count + 1;
+    r->batch_entries = base_arena_zalloc(&r->arena, count * sizeof *r->batch_entries);
+    r->batch_items = base_arena_zalloc(&r->arena, count * sizeof *r->batch_items);
+    if (!r->batch_entries || !r->batch_items)
+        return base_err_no_memory(err, NULL);
+    for (size_t i = 0; i < r->batch.statement_count; i++) {
+        const struct cql_batch_statement *s = &r->batch.statements[i];
+        r->batch_items[i] =
+            (struct cql_batch_item){.values = s->values, .value_count = s->value_count};
+        if (s->text.data)
+            continue;
+        r->batch_entries[i] = find_prepared(r, s->id);
+        if (!r->batch_entries[i]) {
+            *unprepared = s->id;
+            return BASE_E_NOTFOUND;
+        }
+        r->batch_items[i].prepared = r->batch_entries[i]->prepared;
+    }
+    return BASE_OK;
+}
+
+static int refuse_large(const struct nodei_native_request *r, size_t done, struct base_err *err)
+{
+    size_t bytes = r->body.len + r->arena.size_bytes;
+    if (r->alone)
+        return base_err_set(err, BASE_E_INVALID, /* a retry cannot succeed */
+                            "Batch too large: %zu of its %zu statements have taken %zu bytes; "
+                            "prepared ones take less (native_transport_max_request_data_in_flight)",
+                            done, r->batch.statement_count, bytes);
+    return base_err_set(err, BASE_E_OVERLOADED,
+                        "Server is in overloaded state: %zu statements of a batch have taken "
+                        "%zu bytes, and there is no room for more",
+                        done, bytes);
+}
+
+/* Parses and prepares the statements that were sent as text. */
+static int prepare_texts(struct nodei_native_request *r, struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (r->opcode == CQL_OPCODE_QUERY)
+        return prepare_text(r, r->text, &r->prepared, err);
+    for (size_t i = 0; i < r->batch.statement_count && rc == BASE_OK; i++) {
+        struct base_slice text = r->batch.statements[i].text;
+        if (text.data)
+            rc = prepare_text(r, text, &r->batch_items[i].prepared, err);
+        if (rc == BASE_OK && r->arena.size_bytes > r->room)
+            rc = refuse_large(r, i + 1, err);
+    }
+    return rc;
+}
+
+/* Executing. */
+
+static void on_done(struct cql_exec *exec);
+
+/* Charges the request's body, parsed statements and pending mutations to the request pool. */
+static void count_request(struct nodei_native_request *r)
+{
+    size_t arena = r->arena.size_bytes > KEEP_BYTES ? r->arena.size_bytes : 0;
+    nodei_limits_charge(r->conn, NODEI_POOL_REQUESTS, &r->counted,
+                        r->body.len + NODEI_REQUEST_COST + arena);
+}
+
+/* Charges the result after a row was added and returns true if it may grow further. Small results
+ * are not charged. */
+static bool may_grow(struct cql_exec *exec)
+{
+    struct nodei_native_request *r = exec->ctx;
+    size_t held = exec->result.rows.len + r->arena.size_bytes;
+    held -= r->arena_at_start;
+    if (held <= KEEP_BYTES || held == r->answer_counted)
+        return true;
+    nodei_limits_charge(r->conn, NODEI_POOL_RESPONSES, &r->answer_counted, held);
+    return nodei_limits_can_respond(r->conn, 0);
+}
+
+static int fill_exec(struct nodei_native_request *r, struct base_err *err)
+{
+    const struct cql_query_options *o = &r->options;
+    r->exec = (struct cql_exec){
+        .arena = &r->arena,
+        .prepared = r->prepared,
+        .ports = &r->client->ports,
+        .values = o->values,
+        .value_count = o->value_count,
+        .consistency = o->consistency,
+        .serial_consistency = o->serial_consistency,
+        .has_timestamp = o->has_timestamp,
+        .timestamp_us = o->timestamp_us,
+        .page_size = o->has_page_size && o->page_size > 0 ? o->page_size : CQL_PAGE_SIZE_NONE,
+        .paging_state = o->paging_state,
+        .now_s = o->has_now ? o->now_s : 0,
+        .tracing = r->has_tracing_id,
+        .keyspace = r->keyspace,
+        .may_grow = may_grow,
+        .done = on_done,
+        .ctx = r,
+    };
+    cql_result_init(&r->exec.result, RESULT_SIZE_MAX);
+    r->exec.result.rows = r->rows;
+    r->exec.result.paging_state = r->paging_state;
+    base_buf_init(&r->rows, RESULT_SIZE_MAX);
+    base_buf_init(&r->paging_state, 1 << 20);
+    return o->names && r->prepared ? order_values(r, &r->exec.values, &r->exec.value_count, err)
+                                   : BASE_OK;
+}
+
+/* Prepares the texts and starts execution. Any thread may call this if the ports allow it. */
+static int bind_and_start(struct nodei_native_request *r, enum cql_answer *answer,
+                          struct base_err *err)
+{
+    int rc = prepare_texts(r, err);
+    if (rc == BASE_OK)
+        rc = fill_exec(r, err);
+    if (rc != BASE_OK)
+        return rc;
+    r->arena_at_start = r->arena.size_bytes;
+    *answer = r->opcode == CQL_OPCODE_BATCH
+                  ? cql_exec_start_batch(&r->exec, r->batch.kind, r->batch_items,
+                                         r->batch.statement_count)
+                  : cql_exec_start(&r->exec);
+    return BASE_OK;
+}
+
+/* Handles the outcome of bind_and_start(). If `rc` is an error, responds and ends the request.
+ * Returns true if execution has already finished, with its result in r->exec. */
+static bool handle_start_result(struct nodei_native_request *r, int rc, enum cql_answer answer,
+                                const struct base_err *err)
+{
+    if (rc != BASE_OK) {
+        if (!r->conn->dead)
+            nodei_request_respond_error(r, rc, err, NULL);
+        nodei_request_end(r);
+        return false;
+    }
+    count_request(r); /* now including parsed statements and mutations */
+    r->started = answer == CQL_PENDING;
+    return !r->started;
+}
+
+/* Long requests. */
+
+static void run_to_end(struct nodei_native_request *r, bool ended);
+
+/* An offloaded request. It is allocated in the request's arena. */
+struct away {
+    struct nodei_long_job job;
+    struct nodei_native_request *r;
+    struct nodei_client client; /* a copy of the connection's, with deferring ports */
+    int rc;
+    struct base_err err;
+    enum cql_answer answer;
+    /* The deferred operation: one write, one transaction, one admin statement, or a list of reads
+     * (newest first, linked through their `state`). */
+    struct cql_read *reads;
+    struct cql_write *write;
+    struct cql_transaction *transaction;
+    struct cql_admin *admin;
+};
+
+static struct away *away_of(struct cql_ports *ports)
+{
+    return BASE_CONTAINER(ports, struct away, client.ports);
+}
+
+static enum cql_answer defer_read(struct cql_ports *ports, struct cql_read *read)
+{
+    struct away *away = away_of(ports);
+    read->state = away->reads;
+    away->reads = read;
+    return CQL_PENDING;
+}
+
+static void cancel_deferred_read(struct cql_ports *ports, struct cql_read *read)
+{
+    struct cql_read **at = &away_of(ports)->reads;
+    while (*at && *at != read)
+        at = (struct cql_read **)&(*at)->state;
+    if (*at)
+        *at = read->state;
+    read->state = NULL;
+}
+
+static enum cql_answer defer_write(struct cql_ports *ports, struct cql_write *write)
+{
+    away_of(ports)->write = write;
+    return CQL_PENDING;
+}
+
+static enum cql_answer defer_transaction(struct cql_ports *ports,
+                                         struct cql_transaction *transaction)
+{
+    away_of(ports)->transaction = transaction;
+    return CQL_PENDING;
+}
+
+static enum cql_answer defer_admin(struct cql_ports *ports, struct cql_admin *admin)
+{
+    away_of(ports)->admin = admin;
+    return CQL_PENDING;
+}
+
+static void run_offloaded(struct nodei_long_job *job)
+{
+    struct away *away = BASE_CONTAINER(job, struct away, job);
+    away->rc = bind_and_start(away->r, &away->answer, &away->err);
+}
+
+/* Runs the deferred operation on the loop. Reads are only woken, so that the execution issues them
+ * again. The first read, which the execution waits for, is woken last. */
+static void run_deferred(struct away *away)
+{
+    struct nodei_native_request *r = away->r;
+    struct cql_ports *ports = &away->client.ports;
+    if (away->write) {
+        if (ports->ops->write(ports, away->write) == CQL_DONE)
+            away->write->ready(away->write);
+    } else if (away->transaction) {
+        if (ports->ops->transact(ports, away->transaction) == CQL_DONE)
+            away->transaction->ready(away->transaction);
+    } else if (away->admin) {
+        if (ports->ops->admin(ports, away->admin) == CQL_DONE)
+            away->admin->ready(away->admin);
+    } else if (r->conn->dead) {
+        for (struct cql_read *read = away->reads, *next; read; read = next) {
+            next = read->state;
+            read->state = NULL;
+        }
+        if (cql_exec_cancel(&r->exec))
+            nodei_request_end(r);
+    } else {
+        for (struct cql_read *read = away->reads, *next; read; read = next) {
+            next = read->state;
+            read->state = NULL;
+            read->ready(read);
+        }
+    }
+}
+
+static void finish_offloaded(struct nodei_long_job *job)
+{
+    struct away *away = BASE_CONTAINER(job, struct away, job);
+    struct nodei_native_request *r = away->r;
+    int rc = away->rc;
+    r->away = false;
+    away->client.ports.ops = r->conn->client.ports.ops;
+    if (handle_start_result(r, rc, away->answer, &away->err))
+        run_to_end(r, true);
+    else if (rc == BASE_OK)
+        run_deferred(away);
+}
+
+static struct cql_port_ops make_deferring_ops(const struct cql_port_ops *ops)
+{
+    struct cql_port_ops away = *ops; /* the clock and the RNG work on any thread */
+    away.read_next = defer_read;
+    away.read_close = cancel_deferred_read;
+    away.write = defer_write;
+    away.transact = defer_transaction;
+    away.admin = defer_admin;
+    return away;
+}
+
+/* Submits the request to the offload thread. Returns false if it must run on the loop instead. */
+static bool offload_request(struct nodei_native_request *r)
+{
+    struct nodei_native_conn *conn = r->conn;
+    struct {
+        struct away away;
+        struct cql_port_ops ops;
+    } *all = base_arena_zalloc(&r->arena, sizeof *all);
+    if (!all)
+        return false;
+    all->ops = make_deferring_ops(conn->client.ports.ops);
+    all->away.r = r;
+    all->away.job.run = run_offloaded;
+    all->away.job.done = finish_offloaded;
+    all->away.client = conn->client;
+    all->away.client.ports.ops = &all->ops;
+    r->client = &all->away.client;
+    r->away = nodei_long_work_submit(&conn->native->node->cluster->long_work, &all->away.job,
+                                     &conn->long_turn);
+    if (!r->away)
+        r->client = &conn->client;
+    return r->away;
+}
+
+/* Binds and starts the request. Returns true if execution has already finished, with its result in
+ * r->exec. Otherwise the request is pending or has failed and been freed. */
+static bool start_exec(struct nodei_native_request *r)
+{
+    struct base_slice unprepared = {0};
+    struct base_err err = {0};
+    enum cql_answer answer = CQL_DONE;
+    int rc = find_entries(r, &unprepared, &err);
+    if (rc == BASE_E_NOTFOUND && unprepared.data) {
+        if (!r->conn->dead)
+            nodei_request_respond_unprepared(r, unprepared);
+        nodei_request_end(r);
+        return false;
+    }
+    size_t room = r->counted + nodei_limits_get_remaining(r->conn),
+           most = r->conn->native->limits.share[NODEI_POOL_REQUESTS];
+    r->room = r->arena.size_bytes + (room < most ? room : most);
+    /* The count includes this request and the reservation made while it was arriving. */
+    r->alone = r->conn->address->use.admitted <= 1u + (r->conn->reserved > 0);
+    if (rc == BASE_OK && r->body.len >= NODEI_LONG_REQUEST && !r->client->trace &&
+        offload_request(r))
+        return false;
+    if (rc == BASE_OK)
+        rc = bind_and_start(r, &answer, &err);
+    return handle_start_result(r, rc, answer, &err);
+}
+
+/* Starts the request unless it has `ended`, retries it on STALE, and responds when it has
+ * finished. */
+static void run_to_end(struct nodei_native_request *r, bool ended)
+{
+    while (ended || start_exec(r)) {
+        if (r->exec.rc != BASE_E_STALE || r->tries++ >= TRIES_MAX || r->conn->dead) {
+            nodei_request_respond(r);
+            nodei_request_end(r);
+            return;
+        }
+        unbind(r);
+        ended = false;
+    }
+}
+
+static void on_done(struct cql_exec *exec)
+{
+    struct nodei_native_request *r = exec->ctx;
+    r->started = false;
+    run_to_end(r, true);
+}
+
+/* Messages. */
+
+struct nodei_native_request *nodei_request_begin(struct nodei_native_conn *conn,
+                                                 const struct cql_message *m)
+{
+    struct nodei_native *native = conn->native;
+    struct nodei_native_request *r = take_request(native);
+    if (!r || base_buf_put_slice(&r->body, m->body) != BASE_OK) {
+        if (r)
+            free_request(r);
+        nodei_conn_refuse_overloaded(conn, m->stream);
+        return NULL;
+    }
+    r->conn = conn;
+    conn->refs++;
+    r->stream = m->stream;
+    r->opcode = m->opcode;
+    r->tries = 0;
+    r->started = r->away = false;
+    r->client = &conn->client;
+    r->has_tracing_id = false;
+    r->exec.result = (struct cql_result){0};
+    r->exec.warning_count = 0;
+    r->text = r->keyspace = r->id = r->metadata_id = (struct base_slice){0};
+    r->options = (struct cql_query_options){0};
+    r->batch = (struct cql_batch_request){0};
+    r->counted = r->answer_counted = 0;
+    /* The memory that a long request needs is known only afterwards, so an estimate is charged
+     * now. */
+    size_t grows = m->body.len < NODEI_LONG_REQUEST  ? 1
+                   : m->opcode == CQL_OPCODE_EXECUTE ? VALUES_GROW
+                                                     : TEXT_GROWS;
+    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &r->counted,
+                        m->body.len * grows + NODEI_REQUEST_COST);
+    nodei_limits_admit(conn, 1);
+    native->stats.requests++;
+    r->prev = NULL;
+    r->next = conn->requests;
+    if (r->next)
+        r->next->prev = r;
+    conn->requests = r;
+    conn->request_count++;
+    return r;
+}
+
+static int decode_request(struct nodei_native_request *r, struct base_err *err)
+{
+    struct base_slice body = base_buf_view(&r->body);
+    uint8_t version = r->conn->version;
+    struct cql_query query;
+    struct cql_execute execute;
+    int rc;
+    switch (r->opcode) {
+    case CQL_OPCODE_QUERY:
+        rc = cql_get_query(&r->arena, version, body, &query, err);
+        r->text = query.text;
+        r->options = query.options;
+        return rc;
+    case CQL_OPCODE_EXECUTE:
+        rc = cql_get_execute(&r->arena, version, body, &execute, err);
+        r->id = execute.id;
+        r->metadata_id = execute.result_metadata_id;
+        r->options = execute.options;
+        return rc;
+    default:
+        rc = cql_get_batch(&r->arena, version, body, &r->batch, err);
+        r->options = r->batch.options;
+        return rc;
+    }
+}
+
+int nodei_request_set_keyspace(struct nodei_native_request *r, struct base_err *err)
+{
+    r->keyspace = r->options.keyspace;
+    if (r->keyspace.data)
+        return BASE_OK;
+    return base_arena_copy(&r->arena, base_slice_str(r->conn->client.keyspace), &r->keyspace) ==
+                   BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(err, NULL);
+}
+
+/* Starts a trace on a private copy of the client, because a client holds only one trace. */
+static int begin_trace(struct nodei_native_request *r, struct base_err *err)
+{
+    struct nodei_native *native = r->conn->native;
+    struct nodei_client *client = base_arena_alloc(&r->arena, sizeof *client);
+    struct base_slice text = r->text;
+    if (!client)
+        return base_err_no_memory(err, NULL);
+    *client = r->conn->client;
+    client->trace = NULL;
+    if (r->opcode == CQL_OPCODE_EXECUTE) {
+        struct nodei_prepared *entry = nodei_prepared_find(&native->prepared, native->node, r->id);
+        if (entry && base_arena_copy(&r->arena, entry->text, &text) != BASE_OK)
+            text = (struct base_slice){0};
+        nodei_prepared_release(entry);
+    } else if (r->opcode == CQL_OPCODE_BATCH) {
+        text = BASE_SLICE_LIT("BATCH");
+    }
+    int rc = nodei_trace_begin(client, text, &r->tracing_id, err);
+    if (rc == BASE_OK) {
+        nodei_trace_describe(client,
+                             r->opcode == CQL_OPCODE_EXECUTE ? "Execute CQL3 prepared query"
+                             : r->opcode == CQL_OPCODE_BATCH ? "Execute batch of CQL3 queries"
+                                                             : "Execute CQL3 query",
+                             r->options.consistency, r->options.serial_consistency,
+                             r->options.has_page_size ? r->options.page_size : 0);
+        r->client = client;
+    }
+    return rc;
+}
+
+/* Traces the request because the client set the tracing flag (`asked`), sent an OpenTelemetry
+ * `parent` span, or both. */
+static void trace_request(struct nodei_native_request *r, bool asked,
+                          const struct nodei_span_parent *parent)
+{
+    struct base_err err = {0};
+    if (begin_trace(r, &err) != BASE_OK) {
+        base_logf(r->conn->native->node->log, BASE_LOG_WARN, "a request could not be traced: %s",
+                  err.text);
+        return;
+    }
+    r->has_tracing_id = asked;
+    if (parent)
+        nodei_trace_export(r->client, parent, !asked);
+}
+
+/* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */
+static int take_payload(struct nodei_native_conn *conn, struct cql_message *m, bool *has_parent,
+                        struct nodei_span_parent *parent, struct base_err *err)
+{
+    struct base_arena scratch;
+    struct cql_prefix prefix;
+    *has_parent = false;
+    if (!(m->flags & CQL_FLAG_CUSTOM_PAYLOAD))
+        return BASE_OK;
+    base_arena_init(&scratch);
+    int rc = cql_get_prefix(m, &scratch, &prefix, err);
+    for (size_t i = 0; rc == BASE_OK && i < prefix.payload_count; i++)
+        if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT("traceparent")))
+            *has_parent = nodei_spans_wanted(conn->native->node->cluster) &&
+                          nodei_span_parent(prefix.payload[i].value, parent);
+    base_arena_fini(&scratch);
+    return rc;
+}
+
+void nodei_request_handle(struct nodei_native_conn *conn, struct cql_message *m)
+{
+    struct nodei_span_parent parent;
+    bool has_parent;
+    struct base_err err = {0};
+    int rc = take_payload(conn, m, &has_parent, &parent, &err);
+    if (rc != BASE_OK) {
+        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+        return;
+    }
+    if (m->opcode == CQL_OPCODE_PREPARE) {
+        nodei_prepare_handle(conn, m);
+        return;
+    }
+    if (m->opcode != CQL_OPCODE_QUERY && m->opcode != CQL_OPCODE_EXECUTE &&
+        m->opcode != CQL_OPCODE_BATCH) {
+        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "Unknown opcode %u",
+                                m->opcode);
+        return;
+    }
+    struct nodei_native_request *r = nodei_request_begin(conn, m);
+    if (!r)
+        return;
+    rc = decode_request(r, &err);
+    if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
+        rc = nodei_request_set_keyspace(r, &err);
+    if (rc != BASE_OK) {
+        nodei_conn_respond_code(conn, m->stream,
+                                rc == BASE_E_INVALID ? CQL_ERROR_PROTOCOL : CQL_ERROR_OVERLOADED,
+                                "%s", err.text);
+        nodei_request_end(r);
+        return;
+    }
+    if (m->flags & CQL_FLAG_TRACING || has_parent)
+        trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
+    run_to_end(r, false);
+}
+
+void nodei_requests_abandon(struct nodei_native_conn *conn)
+{
+    struct nodei_native_request *next;
+    for (struct nodei_native_request *r = conn->requests; r; r = next) {
+        next = r->next;
+        if (r->started && cql_exec_cancel(&r->exec))
+            nodei_request_end(r);
+    }
+}

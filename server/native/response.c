@@ -1,0 +1,118 @@
+/* Encoding of responses: results, warnings and errors. Requests are started and ended in
+ * request.c. */
+#include "cql/exec.h"
+#include "server/native/native_private.h"
+
+#include <stdio.h>
+
+/* Adds the keyspace and table name to an ALREADY_EXISTS error. The protocol defines this code only
+ * for keyspaces and tables, so other objects get INVALID. */
+static void name_what_exists(const struct nodei_native_request *r, struct cql_error *error)
+{
+    const struct cql_statement *s = r->prepared ? cql_prepared_statement(r->prepared) : NULL;
+    if (error->code != CQL_ERROR_ALREADY_EXISTS)
+        return;
+    if (s && s->kind == CQL_CREATE_KEYSPACE) {
+        error->keyspace = s->target.name;
+    } else if (s && (s->kind == CQL_CREATE_TABLE || s->kind == CQL_CREATE_VIEW)) {
+        error->keyspace = s->target.keyspace.data ? s->target.keyspace : r->keyspace;
+        error->name = s->target.name;
+    } else {
+        error->code = CQL_ERROR_INVALID;
+    }
+}
+
+void nodei_request_respond_error(struct nodei_native_request *r, int rc, const struct base_err *err,
+                                 const struct cql_outcome *outcome)
+{
+    struct cql_error error;
+    struct base_slice types[CQL_FAILED_TYPES_MAX];
+    cql_error_make(rc, err, outcome, &error);
+    name_what_exists(r, &error);
+    cql_error_name_function(err, types, &error);
+    nodei_conn_respond_error(r->conn, r->stream, &error);
+}
+
+void nodei_request_respond_unprepared(struct nodei_native_request *r, struct base_slice id)
+{
+    char hex[2 * BASE_DIGEST_LEN + 1] = "", text[128];
+    for (size_t i = 0; i < id.len && i < BASE_DIGEST_LEN; i++)
+        snprintf(hex + 2 * i, 3, "%02x", id.data[i]);
+    snprintf(text, sizeof text, "Prepared query with ID %s not found", hex);
+    const struct cql_error error = {
+        .code = CQL_ERROR_UNPREPARED, .message = base_slice_str(text), .id = id};
+    nodei_conn_respond_error(r->conn, r->stream, &error);
+}
+
+/* Decides whether the result metadata is skipped, sent, or sent with a new metadata id. */
+static struct cql_rows_options rows_options(const struct nodei_native_request *r)
+{
+    struct cql_rows_options options = {.skip_metadata = r->options.skip_metadata};
+    const struct cql_column_spec *columns;
+    if (!r->entry)
+        return options;
+    if (cql_prepared_columns(r->entry->prepared, &columns) ==
+        0) { /* the columns vary by execution (LWT, DESCRIBE) */
+        options.skip_metadata = false;
+    } else if (r->conn->version >= 5 &&
+               !base_slice_equal(r->metadata_id,
+                                 base_slice(r->entry->metadata_id, BASE_DIGEST_LEN))) {
+        options.new_metadata_id = base_slice(r->entry->metadata_id, BASE_DIGEST_LEN);
+    }
+    return options;
+}
+
+static int put_prefix(struct nodei_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
+{
+    const struct cql_exec *exec = &r->exec;
+    *prefix = (struct cql_prefix){.has_tracing_id = r->has_tracing_id, .tracing_id = r->tracing_id};
+    if (exec->warning_count && r->conn->version >= 4) {
+        struct base_slice *warnings =
+            base_arena_alloc(&r->arena, exec->warning_count * sizeof *warnings);
+        if (!warnings)
+            return BASE_E_NOMEM;
+        for (size_t i = 0; i < exec->warning_count; i++)
+            warnings[i] = base_slice_str(exec->warnings[i]);
+        prefix->warnings = warnings;
+        prefix->warning_count = exec->warning_count;
+    }
+    *flags = cql_prefix_flags(prefix);
+    return BASE_OK;
+}
+
+static int put_response(struct nodei_native_request *r)
+{
+    struct cql_wire_out *out = &r->conn->out;
+    const struct cql_rows_options options = rows_options(r);
+    struct cql_prefix prefix;
+    uint8_t flags;
+    int rc = put_prefix(r, &flags, &prefix);
+    if (rc == BASE_OK)
+        rc = cql_wire_begin(out, CQL_OPCODE_RESULT, r->stream, flags);
+    if (rc != BASE_OK)
+        return rc;
+    rc = cql_put_prefix(&out->bytes, &prefix);
+    if (rc == BASE_OK)
+        rc = cql_put_result(&out->bytes, out->version, &r->exec.result, &options);
+    if (rc != BASE_OK) {
+        cql_wire_abandon(out);
+        return rc;
+    }
+    return cql_wire_end(out);
+}
+
+void nodei_request_respond(struct nodei_native_request *r)
+{
+    const struct cql_exec *exec = &r->exec;
+    if (r->conn->dead)
+        return;
+    if (exec->rc != BASE_OK) {
+        nodei_request_respond_error(r, exec->rc, &exec->err, &exec->outcome);
+        return;
+    }
+    nodei_conn_borrow_out(r->conn);
+    int rc = put_response(r);
+    if (rc != BASE_OK)
+        nodei_request_respond_error(r, rc, NULL, NULL);
+    nodei_conn_dirty(r->conn);
+}

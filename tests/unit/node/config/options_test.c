@@ -1,0 +1,373 @@
+/* Tests option parsing. Without these tests, a misspelled option could be silently accepted, or a
+ * value such as 64MB could mean something that its author did not intend. */
+#include <check.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "lsm/lsm.h"
+#include "net/net.h"
+#include "node/core/core.h"
+
+static struct nodei_settings settings;
+static struct base_err err;
+
+static void setup(void)
+{
+    nodei_settings_init(&settings);
+}
+
+static void refused(const char *name, const char *value, const char *text)
+{
+    struct nodei_settings before = settings;
+    ck_assert_int_eq(nodei_settings_set(&settings, name, value, &err), BASE_E_CONFIG);
+    ck_assert_msg(strstr(err.text, text) != NULL, "\"%s\" does not say \"%s\"", err.text, text);
+    ck_assert_mem_eq(&before, &settings, sizeof before);
+}
+
+START_TEST(defaults)
+{
+    ck_assert_str_eq(settings.cluster_name, "Test Cluster");
+    ck_assert_uint_eq(settings.memtable_space, 64u << 20);
+    /* or an eighth of the machine's memory */
+    ck_assert_uint_le(settings.file_cache_size, 512u << 20);
+    ck_assert_uint_ge(settings.file_cache_size, 8u << 20);
+    ck_assert_uint_eq(settings.commitlog_sync, LSM_SYNC_PERIODIC);
+    ck_assert_uint_eq(settings.commitlog_sync_period_ns, 10000000);
+    ck_assert_uint_eq(settings.transaction_size_max, 64u << 20);
+    ck_assert_uint_eq(settings.compaction_throughput, 64u << 20);
+    ck_assert_uint_eq(settings.num_tokens, 16);
+    ck_assert_uint_eq(settings.storage_port, 7000);
+}
+END_TEST
+
+START_TEST(values_have_units)
+{
+    ck_assert_int_eq(nodei_settings_set(&settings, "memtable_space", "3GiB", &err), 0);
+    ck_assert_uint_eq(settings.memtable_space, 3ull << 30);
+    ck_assert_int_eq(nodei_settings_set(&settings, "memtable_heap_space", "2048 KiB", &err), 0);
+    ck_assert_uint_eq(settings.memtable_space, 2u << 20);
+    ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync_period", "2s", &err), 0);
+    ck_assert_uint_eq(settings.commitlog_sync_period_ns, 2000000000);
+    ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync", "Batch", &err), 0);
+    ck_assert_uint_eq(settings.commitlog_sync, LSM_SYNC_BATCH);
+    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "0MiB/s", &err), 0);
+    ck_assert_uint_eq(settings.compaction_throughput, 0);
+    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "1KiB/s", &err), 0);
+    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "0", &err), 0);
+    ck_assert_uint_eq(settings.compaction_throughput, 0);
+    ck_assert_int_eq(nodei_settings_set(&settings, "cluster_name", "it's ours", &err), 0);
+    ck_assert_str_eq(settings.cluster_name, "it's ours");
+}
+END_TEST
+
+START_TEST(invalid_values_are_refused)
+{
+    refused("memtable_space", "64MB", "like 64MiB");
+    refused("memtable_space", "64", "like 64MiB");
+    refused("memtable_space", "", "like 64MiB");
+    refused("memtable_space", "-1MiB", "like 64MiB");
+    refused("memtable_space", "1.5GiB", "like 64MiB");
+    refused("memtable_space", "99999999999999999999TiB", "like 64MiB");
+    refused("memtable_space", "20000000TiB", "like 64MiB");
+    refused("memtable_space", "0", "from 1MiB to 1TiB");
+    refused("memtable_space", "1B", "from 1MiB to 1TiB");
+    refused("compaction_throughput", "64MiB", "like 64MiB/s");
+    refused("commitlog_sync_period", "10", "like 10ms");
+    refused("commitlog_sync", "sometimes", "periodic, batch");
+    refused("storage_port", "0", "from 1 to 65535");
+    refused("storage_port", "70000", "from 1 to 65535");
+    refused("storage_port", "7000x", "a whole number");
+    refused("cluster_name", "", "is empty");
+    char longer[300];
+    memset(longer, 'x', sizeof longer - 1);
+    longer[sizeof longer - 1] = 0;
+    refused("cluster_name", longer, "longer than 127");
+    refused(longer, "1", "no option");
+}
+END_TEST
+
+START_TEST(unknown_names_get_the_nearest)
+{
+    refused("memtable_spase", "64MiB", "the nearest is memtable_space");
+    refused("commit_log_sync", "batch", "the nearest is commitlog_sync");
+    refused("memtable_heap_spcae", "64MiB", "the nearest is memtable_heap_space");
+    refused("zzz", "1", "no option \"zzz\"");
+    ck_assert_ptr_null(strstr(err.text, "nearest"));
+}
+END_TEST
+
+struct seen {
+    int count;
+    char text[4096];
+};
+static int remember(void *ctx, const char *name, const char *value)
+{
+    struct seen *seen = ctx;
+    size_t at = strlen(seen->text);
+    snprintf(seen->text + at, sizeof seen->text - at, "%s=%s;", name, value);
+    seen->count++;
+    return 0;
+}
+
+/* Printed settings parse back to the same values. */
+START_TEST(printing_round_trips)
+{
+    ck_assert_int_eq(nodei_settings_set(&settings, "memtable_space", "1537KiB", &err), 0);
+    ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync_period", "90s", &err), 0);
+    ck_assert_int_eq(nodei_settings_set(&settings, "compaction_throughput", "0MiB/s", &err), 0);
+    struct seen seen = {0};
+    ck_assert_int_eq(nodei_settings_each(&settings, remember, &seen), 0);
+    ck_assert_ptr_nonnull(strstr(seen.text, "memtable_heap_space=1537KiB;"));
+    ck_assert_ptr_nonnull(strstr(seen.text, "commitlog_sync_period=90s;"));
+    ck_assert_ptr_nonnull(strstr(seen.text, "compaction_throughput=0MiB/s;"));
+    struct nodei_settings again;
+    nodei_settings_init(&again);
+    for (char *at = strtok(seen.text, ";"); at; at = strtok(NULL, ";")) {
+        char *equals = strchr(at, '=');
+        *equals = 0;
+        ck_assert_msg(nodei_settings_set(&again, at, equals + 1, &err) == 0, "%s", err.text);
+    }
+    ck_assert_mem_eq(&again, &settings, sizeof again);
+    ck_assert_int_eq(nodei_settings_check_equal(&settings, &again, &err), 0);
+    ck_assert_int_eq(nodei_settings_set(&again, "num_tokens", "4", &err), 0);
+    ck_assert_int_eq(nodei_settings_check_equal(&settings, &again, &err), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "num_tokens = 16, not 4"));
+}
+END_TEST
+
+START_TEST(long_texts_are_compared_and_listed_in_full)
+{
+    char value[301] = "";
+    struct seen seen = {0};
+    memset(value, 'a', sizeof value - 1);
+    ck_assert_int_eq(nodei_settings_set(&settings, "cluster_secret_file", value, &err), 0);
+    ck_assert_int_eq(nodei_settings_each(&settings, remember, &seen), 0);
+    ck_assert_ptr_nonnull(strstr(seen.text, value));
+    struct nodei_settings other = settings;
+    value[sizeof value - 2] = 'b';
+    ck_assert_int_eq(nodei_settings_set(&other, "cluster_secret_file", value, &err), 0);
+    ck_assert_int_eq(nodei_settings_check_equal(&settings, &other, &err), BASE_E_CONFIG);
+}
+END_TEST
+
+static char path[64];
+
+static int load(const char *text)
+{
+    snprintf(path, sizeof path, "/tmp/ringlet-options-%ld.yaml", (long)getpid());
+    FILE *f = fopen(path, "w");
+    ck_assert_ptr_nonnull(f);
+    fputs(text, f);
+    fclose(f);
+    int rc = nodei_settings_load(&settings, path, &err);
+    unlink(path);
+    return rc;
+}
+
+START_TEST(yaml)
+{
+    ck_assert_int_eq(
+        load("# mine\ncluster_name: 'Lab 1'\nmemtable_space: 8MiB\nstorage_port: 7100\n"), 0);
+    ck_assert_str_eq(settings.cluster_name, "Lab 1");
+    ck_assert_uint_eq(settings.memtable_space, 8u << 20);
+    ck_assert_uint_eq(settings.storage_port, 7100);
+    ck_assert_int_eq(load(""), 0);
+    ck_assert_int_eq(load("# nothing\n"), 0);
+    ck_assert_int_eq(load("---\n"), 0);
+    ck_assert_int_eq(nodei_settings_load(&settings, "/nonexistent/x.yaml", &err), BASE_E_NOTFOUND);
+}
+END_TEST
+
+/* Tests the nested structures that cassandra.yaml uses. */
+START_TEST(yaml_groups)
+{
+    ck_assert_msg(load("seed_provider:\n"
+                       "  - class_name: org.apache.cassandra.locator.SimpleSeedProvider\n"
+                       "    parameters:\n"
+                       "      - seeds: \"127.0.0.1:7000,127.0.0.2\"\n"
+                       "endpoint_snitch: SimpleSnitch\n"
+                       "server_encryption_options:\n"
+                       "  internode_encryption: all\n"
+                       "  certificate: /etc/ringlet/node.pem\n"
+                       "  require_client_auth: true\n"
+                       "hinted_handoff_enabled: false\n"
+                       "max_hint_window: 3h\n") == 0,
+                  "%s", err.text);
+    ck_assert_str_eq(settings.seeds, "127.0.0.1:7000,127.0.0.2");
+    ck_assert_uint_eq(settings.listens, 1);
+    ck_assert_uint_eq(settings.snitch, 1);
+    ck_assert_uint_eq(settings.internode_encryption, 1);
+    ck_assert_uint_eq(settings.internode_client_auth, 1);
+    ck_assert_str_eq(settings.internode_certificate, "/etc/ringlet/node.pem");
+    ck_assert_uint_eq(settings.hinted_handoff_enabled, 0);
+    ck_assert_int_eq(load("num_tokens: [1, 2]\n"), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "one plain value"));
+    ck_assert_int_eq(load("server_encryption_options:\n  keystone: x\n"), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "line 2"));
+    ck_assert_int_eq(load("a: {b: {c: {d: {e: {f: 1}}}}}\n"), BASE_E_CONFIG);
+}
+END_TEST
+
+/* Loads an unmodified cassandra.yaml of Apache Cassandra 5.0. Supported options take effect, and
+ * each of the others is recorded once. */
+START_TEST(cassandras_own_file)
+{
+    char name[4096];
+    snprintf(name, sizeof name, "%s/tests/unit/node/config/cassandra.yaml",
+             getenv("srcdir") ? getenv("srcdir") : "..");
+    ck_assert_msg(nodei_settings_load(&settings, name, &err) == 0, "%s", err.text);
+    ck_assert_uint_eq(settings.commitlog_sync_period_ns, 10000000000);
+    ck_assert_uint_eq(settings.prepared_statements_size, 10u << 20); /* empty in that file */
+    ck_assert_str_eq(settings.seeds, "127.0.0.1:7000");
+    ck_assert_ptr_nonnull(strstr(settings.ignored, "row_cache_size, row_cache_save_period, "));
+    ck_assert_ptr_nonnull(strstr(settings.ignored, "client_encryption_options.keystore, "));
+    ck_assert_ptr_null(strstr(settings.ignored, "num_tokens"));
+    ck_assert_ptr_null(strstr(settings.ignored, " authorizer"));
+    ck_assert_str_eq(
+        settings.unenforced,
+        "disk_failure_policy, commit_failure_policy, auto_snapshot, tombstone_failure_threshold, "
+        "replica_filtering_protection.cached_rows_fail_threshold, materialized_views_enabled");
+}
+END_TEST
+
+/* Unsupported options are rejected if ignoring them would silently drop a feature. */
+START_TEST(unsupported_features_are_refused)
+{
+    ck_assert_int_eq(load("authorizer: CassandraAuthorizer\n"), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "permissions"));
+    ck_assert_int_eq(load("authorizer:\n  class_name: org.x.CassandraAuthorizer\n"), BASE_E_CONFIG);
+    ck_assert_int_eq(load("transparent_data_encryption_options: {enabled: true, cipher: x}\n"),
+                     BASE_E_CONFIG);
+    ck_assert_int_eq(load("partitioner: RandomPartitioner\n"), BASE_E_CONFIG);
+    ck_assert_int_eq(load("partitioner: org.apache.cassandra.dht.Murmur3Partitioner\n"), 0);
+    ck_assert_int_eq(load("native_transport_max_concurrent_connections: -1\n"), 0);
+    ck_assert_int_eq(load("row_cache_sice: 1MiB\n"), BASE_E_CONFIG);
+    ck_assert_int_eq(load("num_tokenz:\n"), BASE_E_CONFIG);
+    ck_assert_str_eq(settings.ignored, "");
+}
+END_TEST
+
+START_TEST(missing_protections_are_refused)
+{
+    static const char *const refused_lines[] = {
+        "audit_logging_options: {logger: [{class_name: BinAuditLogger}], enabled: yes}",
+        "audit_logging_options.enabled: true",
+        "incremental_backups: true",
+        "allow_filtering_enabled: False",
+        "minimum_replication_factor_fail_threshold: 3",
+        "partition_size_fail_threshold: 100MiB",
+        "write_consistency_levels_disallowed: [ANY]",
+        "table_properties_disallowed:\n  - gc_grace_seconds",
+        "tombstone_failure_threshold: 1000",
+        "max_mutation_size: 1024KiB",
+        "max_value_size: 255MiB",
+        "max_value_size: many",
+        "sai_string_term_size_fail_threshold: 1KiB",
+        "native_transport_max_message_size: 1MiB",
+        "max_hints_size_per_host: 1GiB",
+        "min_free_space_per_drive: 10GiB",
+        "reject_out_of_token_range_requests: true",
+        "startup_checks: {check_filesystem_ownership: {enabled: true}}",
+        "disk_failure_policy: die",
+        "startup_checks: {check_data_resurrection: {enabled: true}}",
+        "client_encryption_options: {cipher_suites: [TLS_AES_256_GCM_SHA384]}",
+        "server_encryption_options: {require_endpoint_verification: true}",
+        "server_encryption_options: {protocol: TLSv1.3}",
+        "trickle_fsync: &yes true\ncdc_enabled: *yes",
+    };
+    static const char *const silent_lines[] = {
+        "auto_snapshot: false",
+        "incremental_backups:",
+        "reject_out_of_token_range_requests: false\nmax_hints_size_per_host: 0MiB",
+        "allow_filtering_enabled: on",
+        "tables_fail_threshold: -1\ntables_warn_threshold: 100",
+        "write_consistency_levels_disallowed: []",
+        "startup_checks: {check_data_resurrection: {enabled: false, heartbeat_file: x}}",
+        "role_manager: {class_name: org.apache.cassandra.auth.CassandraRoleManager, parameters: "
+        "{a: b}}",
+        "concurrent_reads: &n 32\nconcurrent_writes: *n",
+    };
+    for (size_t i = 0; i < BASE_COUNT(refused_lines); i++)
+        ck_assert_msg(load(refused_lines[i]) == BASE_E_CONFIG && !strstr(err.text, "no option"),
+                      "%s", refused_lines[i]);
+    for (size_t i = 0; i < BASE_COUNT(silent_lines); i++)
+        ck_assert_msg(load(silent_lines[i]) == 0, "%s: %s", silent_lines[i], err.text);
+    ck_assert_str_eq(settings.unenforced, "");
+    ck_assert_int_eq(load("tombstone_failure_threshold: 500000\ndata_file_directories: [/a, /b]"),
+                     0);
+    ck_assert_str_eq(settings.unenforced, "tombstone_failure_threshold, data_file_directories");
+    settings.unenforced[0] = 0;
+    ck_assert_int_eq(load("max_mutation_size: 16384KiB\nmax_value_size: 1GiB"), 0);
+    ck_assert_str_eq(settings.unenforced, "max_mutation_size, max_value_size");
+}
+END_TEST
+
+START_TEST(accepted_protocols_is_a_list)
+{
+    ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: [TLSv1.3]}"), 0);
+    ck_assert_uint_eq(settings.client_protocols, NET_TLS_1_3);
+    ck_assert_uint_eq(settings.internode_protocols, NET_TLS_1_2 | NET_TLS_1_3);
+    ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: []}"), BASE_E_CONFIG);
+    refused("server_encryption_options.accepted_protocols", "TLSv1.2,TLSv1.1",
+            "\"TLSv1.1\" is none of");
+}
+END_TEST
+
+START_TEST(listen_is_address_and_port)
+{
+    ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.2:7100", &err), 0);
+    ck_assert_str_eq(settings.listen_address, "127.0.0.2");
+    ck_assert_uint_eq(settings.storage_port, 7100);
+    ck_assert_uint_eq(settings.listens, 1);
+    ck_assert_int_eq(nodei_settings_set(&settings, "listen", "[::1]", &err), 0);
+    ck_assert_str_eq(settings.listen_address, "::1");
+    ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.1:seven", &err),
+                     BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "listen"));
+}
+END_TEST
+
+START_TEST(yaml_errors_name_the_line)
+{
+    struct nodei_settings before = settings;
+    ck_assert_int_eq(load("num_tokens: 8\nnum_tokenz: 8\n"), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "line 2"));
+    ck_assert_ptr_nonnull(strstr(err.text, "num_tokens"));
+    ck_assert_int_eq(load("num_tokens: 8\nseed_provider:\n  - class_name: x\n"), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "seed_provider"));
+    ck_assert_int_eq(load("- a\n- b\n"), BASE_E_CONFIG);
+    ck_assert_int_eq(load("num_tokens: [1\n"), BASE_E_CONFIG);
+    ck_assert_int_eq(load("num_tokens: many\n"), BASE_E_CONFIG);
+    ck_assert_ptr_nonnull(strstr(err.text, "line 1"));
+    /* A file with an error changes no setting, not even those on its valid lines. */
+    ck_assert_mem_eq(&before, &settings, sizeof before);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("node/options");
+    TCase *tc = tcase_create("all");
+    tcase_add_checked_fixture(tc, setup, NULL);
+    tcase_add_test(tc, defaults);
+    tcase_add_test(tc, values_have_units);
+    tcase_add_test(tc, invalid_values_are_refused);
+    tcase_add_test(tc, unknown_names_get_the_nearest);
+    tcase_add_test(tc, printing_round_trips);
+    tcase_add_test(tc, long_texts_are_compared_and_listed_in_full);
+    tcase_add_test(tc, yaml);
+    tcase_add_test(tc, yaml_groups);
+    tcase_add_test(tc, cassandras_own_file);
+    tcase_add_test(tc, unsupported_features_are_refused);
+    tcase_add_test(tc, missing_protections_are_refused);
+    tcase_add_test(tc, accepted_protocols_is_a_list);
+    tcase_add_test(tc, listen_is_address_and_port);
+    tcase_add_test(tc, yaml_errors_name_the_line);
+    suite_add_tcase(suite, tc);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed ? 1 : 0;
+}

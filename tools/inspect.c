@@ -1,0 +1,305 @@
+/* `ringlet inspect`, which prints any file of a data directory, or lists the directory.
+ *
+ * A file is identified by its contents, not its name: the first matching entry of `kinds` applies.
+ * Files are only read, so those of a running node can be inspected. Corruption is reported on a
+ * line of its own, printing continues after it, and the command fails at the end. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/checksum.h"
+#include "base/fs.h"
+#include "base/schema/schema.h"
+#include "catalog/lmdb_file.h"
+#include "lsm/inspect.h"
+#include "node/os/os.h"
+#include "tools/tools.h"
+#include "tools/tools_private.h"
+
+int nodei_inspect_report_corruption(struct nodei_inspect *in, const char *where, const char *what)
+{
+    struct nodei_line *line = &in->rows.line;
+    in->damage_count++;
+    nodei_line_begin(line, "DAMAGED");
+    if (where) {
+        nodei_line_str(line, "file", in->path);
+        nodei_line_str(line, "at", where);
+    }
+    nodei_line_str(line, "what", what);
+    return nodei_line_end(line, in->err);
+}
+
+int nodei_inspect_report_if_corrupt(struct nodei_inspect *in, int rc, const char *where)
+{
+    if (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
+        return rc;
+    struct base_err what = {0};
+    base_err_copy(&what, in->err);
+    base_err_clear(in->err);
+    return nodei_inspect_report_corruption(in, where, what.text);
+}
+
+/* File type detection. */
+
+struct start {
+    struct base_slice head, tail; /* the first 64 and the last 8 bytes */
+    uint64_t size;
+};
+
+static bool is_blank(const struct start *s)
+{
+    for (size_t i = 0; i < s->head.len; i++)
+        if (s->head.data[i])
+            return false;
+    return true;
+}
+
+static enum lsm_file_kind by_head(const struct start *s)
+{
+    return lsm_file_kind(base_slice(s->head.data, s->head.len < 8 ? s->head.len : 8),
+                         (struct base_slice){0});
+}
+
+static bool is_segment(const struct start *s)
+{
+    return by_head(s) == LSM_FILE_SEGMENT;
+}
+
+static bool is_manifest(const struct start *s)
+{
+    return by_head(s) == LSM_FILE_MANIFEST;
+}
+
+static bool is_sstable(const struct start *s)
+{
+    return lsm_file_kind((struct base_slice){0}, s->tail) == LSM_FILE_SSTABLE;
+}
+
+static bool is_catalog(const struct start *s)
+{
+    return cat_file_is_data(s->head);
+}
+
+static bool is_reader_table(const struct start *s)
+{
+    return s->head.len >= 4 && base_get_le32(s->head.data) == 0xbeefc0de;
+}
+
+static bool is_current(const struct start *s)
+{
+    return s->head.len >= 9 && memcmp(s->head.data, "MANIFEST-", 9) == 0;
+}
+
+/* Returns true if the head, ignoring a final newline, is not empty and has only `characters`. */
+static bool consists_of(const struct start *s, const char *characters)
+{
+    size_t len =
+        s->head.len && s->head.data[s->head.len - 1] == '\n' ? s->head.len - 1 : s->head.len;
+    for (size_t i = 0; i < len; i++)
+        if (!s->head.data[i] || !strchr(characters, s->head.data[i]))
+            return false;
+    return len > 0;
+}
+
+static bool is_lock(const struct start *s)
+{
+    /* process id, kernel id and a counter */
+    return s->size < 96 && consists_of(s, "0123456789abcdef-\n");
+}
+
+static bool is_token(const struct start *s)
+{
+    return (s->size == 43 || s->size == 44) && /* 32 bytes as base64url */
+           consists_of(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
+}
+
+/* store/PROGRESS ends with the checksum of its 32 bytes (docs/formats/data_directory.md). */
+static bool is_progress(const struct start *s)
+{
+    return s->size == 40 && s->head.len == 40 &&
+           base_get_le64(s->head.data + 32) == base_checksum(s->head.data, 32);
+}
+
+/* Its checksum depends on the boot that wrote it, so only the size identifies it. */
+static bool is_timestamp_limit(const struct start *s)
+{
+    return s->size == 16;
+}
+
+static bool is_text(const struct start *s)
+{
+    for (size_t i = 0; i < s->head.len; i++)
+        if (s->head.data[i] < 0x20 && !strchr("\n\r\t", s->head.data[i]))
+            return false;
+    return s->head.len > 0;
+}
+
+/* Printing small text files. */
+
+static int print_lines(struct nodei_inspect *in)
+{
+    enum { TEXT_MAX = 1 << 20 };
+    struct base_file *file;
+    size_t got = 0;
+    int rc = base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err);
+    char *text = rc == BASE_OK ? malloc(TEXT_MAX) : NULL;
+    if (rc == BASE_OK)
+        rc = text ? base_file_read(file, 0, text, TEXT_MAX, &got, in->err)
+                  : base_err_no_memory(in->err, in->path);
+    for (size_t at = 0; at < got && rc == BASE_OK;) {
+        const char *end = memchr(text + at, '\n', got - at);
+        size_t len = end ? (size_t)(end - text) - at : got - at;
+        nodei_line_begin(&in->rows.line, "line");
+        nodei_line_text(&in->rows.line, "text", base_slice(text + at, len));
+        rc = nodei_line_end(&in->rows.line, in->err);
+        at += len + 1;
+    }
+    base_file_close(file);
+    free(text);
+    return rc;
+}
+
+static int print_nothing(struct nodei_inspect *in)
+{
+    (void)in;
+    return BASE_OK;
+}
+
+static int print_unknown(struct nodei_inspect *in)
+{
+    return nodei_inspect_report_corruption(
+        in, "its first and last bytes",
+        "no file of a data directory begins or ends so: another's, or its "
+        "header (of an SSTable, its end) is damaged");
+}
+
+/* The known kinds of file. To support another, add an entry and its two functions. */
+static const struct kind {
+    const char *name;
+    bool (*is)(const struct start *start); /* NULL matches any file */
+    int (*print)(struct nodei_inspect *in);
+} kinds[] = {
+    {"blank", is_blank, print_nothing}, /* preallocated or empty */
+    {"commitlog", is_segment, nodei_inspect_records},
+    {"manifest", is_manifest, nodei_inspect_records},
+    {"sstable", is_sstable, nodei_inspect_sstable},
+    {"catalog", is_catalog, nodei_inspect_catalog},
+    {"catalog_readers", is_reader_table, print_nothing},
+    {"current_manifest", is_current, print_lines},
+    {"owner", is_lock, print_lines},
+    {"token", is_token, print_nothing}, /* the secret is never printed */
+    {"options", is_text, print_lines},
+    {"progress", is_progress, print_nothing},
+    {"timestamp_limit", is_timestamp_limit, print_nothing},
+    {"unknown", NULL, print_unknown},
+};
+
+static int find_kind(struct nodei_inspect *in, const struct kind **out, uint64_t *size)
+{
+    uint8_t head[64], tail[8];
+    struct start start = {0};
+    struct base_file *file;
+    size_t head_len = 0, tail_len = 0;
+    int rc = base_fs_open(node_posix_fs(), in->path, BASE_OPEN_READ, &file, in->err);
+    if (rc == BASE_OK)
+        rc = base_file_size(file, &start.size, in->err);
+    if (rc == BASE_OK)
+        rc = base_file_read(file, 0, head, sizeof head, &head_len, in->err);
+    if (rc == BASE_OK && start.size >= sizeof tail)
+        rc = base_file_read(file, start.size - sizeof tail, tail, sizeof tail, &tail_len, in->err);
+    base_file_close(file);
+    start.head = base_slice(head, head_len);
+    start.tail = base_slice(tail, tail_len);
+    *out = kinds;
+    while ((*out)->is && !(*out)->is(&start))
+        ++*out;
+    *size = start.size;
+    return rc;
+}
+
+/* Files and directories. */
+
+static int inspect_file(struct nodei_inspect *in, const char *path, bool in_full)
+{
+    const struct kind *kind;
+    uint64_t size;
+    in->path = path;
+    int rc = find_kind(in, &kind, &size);
+    if (rc != BASE_OK)
+        return rc;
+    nodei_line_begin(&in->rows.line, "file");
+    nodei_line_str(&in->rows.line, "path", path);
+    nodei_line_str(&in->rows.line, "kind", kind->name);
+    nodei_line_u64(&in->rows.line, "size", size);
+    rc = nodei_line_end(&in->rows.line, in->err);
+    if (rc == BASE_OK && in_full)
+        rc = nodei_inspect_report_if_corrupt(in, kind->print(in), "its beginning or end");
+    return rc;
+}
+
+static int add_name(void *ctx, const char *name)
+{
+    return base_buf_put(ctx, name, strlen(name) + 1);
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* Prints one line per file, sorted by name, descending at most `depth` levels. A data directory has
+ * three levels, but an unrelated directory may be deeper. */
+static int inspect_directory(struct nodei_inspect *in, const char *path, int depth)
+{
+    struct base_buf names;
+    size_t count = 0, at = 0;
+    base_buf_init(&names, 64u << 20);
+    int rc = base_fs_list(node_posix_fs(), path, add_name, &names, in->err);
+    for (size_t i = 0; i < names.len; i++)
+        count += names.data[i] == 0;
+    const char **sorted = calloc(count + 1, sizeof *sorted);
+    if (rc == BASE_OK && !sorted)
+        rc = base_err_no_memory(in->err, path);
+    for (size_t i = 0; i < count && sorted; i++, at += strlen((char *)names.data + at) + 1)
+        sorted[i] = (const char *)names.data + at;
+    if (sorted)
+        qsort(sorted, count, sizeof *sorted, by_name);
+    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
+        char inner[NODEI_PATH_LEN_MAX];
+        if (snprintf(inner, sizeof inner, "%s/%s", path, sorted[i]) >= (int)sizeof inner)
+            rc = base_err_set(in->err, BASE_E_LIMIT, "%s: the path is too long", path);
+        else if (nodei_is_socket(inner))
+            continue; /* the owner's socket for other processes has no contents */
+        else if (!nodei_is_directory(inner))
+            rc = inspect_file(in, inner, false);
+        else if (depth > 0)
+            rc = inspect_directory(in, inner, depth - 1);
+        if (rc == BASE_E_NOTFOUND) /* a running node has removed it since the listing */
+            rc = BASE_OK;
+    }
+    free(sorted);
+    base_buf_fini(&names);
+    return rc;
+}
+
+int node_inspect(const char *argument, bool json, int (*print)(void *ctx, struct base_slice text),
+                 void *ctx, struct base_err *err)
+{
+    const struct nodei_printer printer = {print, ctx};
+    char path[NODEI_PATH_LEN_MAX];
+    int rc = nodei_resolve_argument(argument, path, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct base_schema *schema = nodei_schema_near(path);
+    struct base_err own = {0};
+    struct nodei_inspect in = {.err = err ? err : &own};
+    nodei_rows_init(&in.rows, schema, &printer, json);
+    rc = nodei_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
+    nodei_rows_fini(&in.rows);
+    if (schema)
+        base_schema_release(schema);
+    if (rc == BASE_OK && in.damage_count)
+        rc = base_err_set(err, BASE_E_CORRUPT, "%s: damaged in %zu %s", path, in.damage_count,
+                          in.damage_count == 1 ? "place" : "places");
+    return rc;
+}

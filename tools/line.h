@@ -1,0 +1,62 @@
+/* Structured output lines. The caller describes a line once, and it is printed as text or as JSON:
+ *
+ *   row partition(key=['s1'] token=-42) clustering=[3] cells=[celsius=43, note='x']
+ *   {"type": "row", "partition": {"key": ["s1"], "token": -42}, …}
+ *
+ * Errors are sticky, as in base_json_writer, and nodei_line_end() returns them. Pass NULL as `name`
+ * to add an element to a list. */
+#ifndef TOOLS_LINE_H
+#define TOOLS_LINE_H
+
+#include "base/json.h"
+
+struct base_type;
+
+struct nodei_printer {
+    int (*print)(void *ctx, struct base_slice text);
+    void *ctx;
+};
+
+struct nodei_line {
+    const struct nodei_printer *printer;
+    bool is_json;
+    struct base_json_writer json; /* its rc also holds errors in text mode */
+    struct base_buf text, scratch;
+    /* State of text mode. */
+    uint64_t has_member, is_list, is_path; /* one bit per nesting level */
+    int depth;
+    bool labelled; /* a label was just written */
+    bool bare;     /* omit the next member's name and the separator before it */
+};
+
+void nodei_line_init(struct nodei_line *line, const struct nodei_printer *printer, bool is_json);
+void nodei_line_fini(struct nodei_line *line);
+
+/* Starts a line of the given type, discarding any unfinished one. */
+void nodei_line_begin(struct nodei_line *line, const char *type);
+/* Prints the line. Returns LIMIT, NOMEM or the printer's error on failure, and sets `err`. */
+BASE_MUST int nodei_line_end(struct nodei_line *line, struct base_err *err);
+
+void nodei_line_open(struct nodei_line *line, const char *name); /* opens a nested object */
+void nodei_line_close(struct nodei_line *line);
+void nodei_line_open_list(struct nodei_line *line, const char *name);
+void nodei_line_close_list(struct nodei_line *line);
+
+void nodei_line_u64(struct nodei_line *line, const char *name, uint64_t value);
+void nodei_line_i64(struct nodei_line *line, const char *name, int64_t value);
+void nodei_line_flag(struct nodei_line *line, const char *name); /* adds the value true */
+void nodei_line_text(struct nodei_line *line, const char *name, struct base_slice text);
+void nodei_line_str(struct nodei_line *line, const char *name, const char *text);
+void nodei_line_uuid(struct nodei_line *line, const char *name, struct base_uuid id);
+void nodei_line_time_us(struct nodei_line *line, const char *name, int64_t us);
+void nodei_line_time_s(struct nodei_line *line, const char *name, int64_t s);
+void nodei_line_hex(struct nodei_line *line, const char *name, struct base_slice bytes);
+/* Adds a serialized value, as a CQL literal in text mode and in the format of toJson() in JSON
+ * mode. Falls back to hex ("0x…") if `type` is NULL or the value does not decode. */
+void nodei_line_value(struct nodei_line *line, const char *name, const struct base_type *type,
+                      struct base_slice value);
+/* Adds the first member of an object as its label, such as a cell's "name". Text mode prints only
+ * `text` and attaches the path and value that follow to it, as in tags['a']=1. */
+void nodei_line_label(struct nodei_line *line, const char *name, struct base_slice text);
+
+#endif

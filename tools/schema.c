@@ -1,0 +1,68 @@
+/* Finds the schema for the offline tools in the catalog of the enclosing data directory. The
+ * catalog is read without LMDB (catalog/lmdb_file.h), so a running node is not disturbed. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "catalog/catalog.h"
+#include "catalog/lmdb_file.h"
+#include "node/os/os.h"
+#include "tools/tools_private.h"
+
+bool nodei_is_directory(const char *path)
+{
+    struct stat st;
+    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+bool nodei_is_socket(const char *path)
+{
+    struct stat st;
+    return lstat(path, &st) == 0 && S_ISSOCK(st.st_mode);
+}
+
+int nodei_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
+{
+    struct stat st;
+    const char *name;
+    int parent;
+    const bool is_directory = stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+    if (strlen(path) >= NODEI_PATH_LEN_MAX || (is_directory && !nodei_is_directory(path)) ||
+        nodei_open_parent(path, &parent, &name, NULL) != BASE_OK)
+        return nodei_resolve_path(path, is_directory, out, err);
+    close(parent);
+    strcpy(out, path);
+    return BASE_OK;
+}
+
+static struct base_schema *load(const char *file)
+{
+    enum { TRIES = 3 }; /* the schema may change between reading the epoch and the schema */
+    struct base_schema *schema = NULL;
+    struct cat_catalog *catalog;
+    if (cat_open_file(node_posix_fs(), file, &catalog, NULL) != BASE_OK)
+        return NULL;
+    for (int i = 0; i < TRIES && !schema; i++)
+        if (cat_schema_load(catalog, &schema, NULL) != BASE_OK)
+            schema = NULL;
+    cat_close(catalog);
+    return schema;
+}
+
+struct base_schema *nodei_schema_near(const char *path)
+{
+    /* `path` may be in the data directory itself, in its store/ or catalog/, or in store/sst/. */
+    static const char *const ups[] = {"", "/..", "/../.."};
+    const char *slash = strrchr(path, '/');
+    int len = nodei_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
+    for (size_t i = 0; i < BASE_COUNT(ups); i++) {
+        char file[NODEI_PATH_LEN_MAX];
+        struct stat st;
+        int n = snprintf(file, sizeof file, "%.*s%s/catalog/data.mdb", len ? len : 1,
+                         len ? path : ".", ups[i]);
+        if (n > 0 && n < (int)sizeof file && stat(file, &st) == 0)
+            return load(file);
+    }
+    return NULL;
+}
