@@ -120,18 +120,18 @@ void nodei_fork(struct node *node, enum nodei_fork_phase phase)
     case NODEI_FORK_BEFORE:
         pthread_mutex_lock(&node->sessions_mutex);
         pthread_mutex_lock(&node->schema_mutex);
-        nodei_share_fork(node, phase);
+        nodei_ipc_fork(node, phase);
         nodei_foreign_fork(node, phase);
         break;
     case NODEI_FORK_PARENT:
         nodei_foreign_fork(node, phase);
-        nodei_share_fork(node, phase);
+        nodei_ipc_fork(node, phase);
         pthread_mutex_unlock(&node->schema_mutex);
         pthread_mutex_unlock(&node->sessions_mutex);
         break;
     case NODEI_FORK_CHILD:
         nodei_foreign_fork(node, phase);
-        nodei_share_fork(node, phase);
+        nodei_ipc_fork(node, phase);
         pthread_mutex_unlock(&node->schema_mutex);
         pthread_mutex_unlock(&node->sessions_mutex);
         reset_in_child(node);

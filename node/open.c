@@ -199,7 +199,7 @@ static void stop(struct node *node)
     pthread_rwlock_rdlock(&node->owner_lock);
     nodei_prepare_disown(node);
     pthread_rwlock_unlock(&node->owner_lock);
-    nodei_share_close(node);
+    nodei_ipc_close(node);
     nodei_detach(node);
     nodei_cluster_close(node);
     nodei_foreign_close(node);

@@ -320,7 +320,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
 {
     int rc = check_nothing_withheld(node, err);
     if (rc == BASE_OK)
-        rc = nodei_share_prepare(node, err);
+        rc = nodei_ipc_prepare(node, err);
     /* Compaction starts before gossip has compared the clocks. */
     nodei_set_time_reference(node, node->settings.listens && node->settings.clock_fail_ns
                                        ? BASE_REFERENCE_UNCONFIRMED
@@ -351,12 +351,12 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
         rc = node->settings.listens ? nodei_cluster_open(node, daemon, nodei_services, err)
                                     : check_standalone(node, err);
     if (rc == BASE_OK)
-        rc = nodei_share_open(node, err);
+        rc = nodei_ipc_open(node, err);
     if (rc != BASE_OK)
         return rc;
     node->backend = node->settings.listens ? &nodei_backend_cluster : &nodei_backend_store;
     atomic_store(&node->elsewhere, NULL);
-    nodei_share_start_accepting(node);
+    nodei_ipc_start_accepting(node);
     if (!node->settings.listens)
         build_views(node);
     return BASE_OK;
@@ -396,7 +396,7 @@ static int attach_as_writer(struct node *node, const struct nodei_daemon *daemon
         struct base_err why = {0};
         rc = !daemon ? nodei_attach(node, &why)
              : asked ? BASE_E_UNAVAILABLE
-                     : nodei_share_request_takeover(node, &why);
+                     : nodei_ipc_request_takeover(node, &why);
         asked = daemon && rc == BASE_OK;
         if (asked)
             continue;
@@ -519,7 +519,7 @@ void nodei_yield(struct node *node)
     nodei_prepare_disown(node);
     pthread_rwlock_wrlock(&node->owner_lock);
     pthread_mutex_lock(&node->ddl_mutex);
-    int rc = nodei_share_become_client(node);
+    int rc = nodei_ipc_become_client(node);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK) {
         nodei_wait_for_sessions(node, UINT64_MAX - 1);
@@ -531,8 +531,8 @@ void nodei_yield(struct node *node)
     } else {
         node->backend = &nodei_backend_store;
         atomic_store(&node->elsewhere, NULL);
-        if (nodei_share_open(node, &err) == BASE_OK)
-            nodei_share_start_accepting(node);
+        if (nodei_ipc_open(node, &err) == BASE_OK)
+            nodei_ipc_start_accepting(node);
         else
             base_logf(node->log, BASE_LOG_ERROR, "%s", err.text);
     }

@@ -6,8 +6,8 @@
 #include "server/server.h"
 
 const struct nodei_service *const server_services[] = {
-    &nodei_native_service,
-    &nodei_dashboard_service,
-    &nodei_api_service,
+    &serveri_native_service,
+    &serveri_dashboard_service,
+    &serveri_api_service,
     NULL,
 };

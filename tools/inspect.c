@@ -16,27 +16,27 @@
 #include "tools/tools.h"
 #include "tools/tools_private.h"
 
-int nodei_inspect_report_corruption(struct nodei_inspect *in, const char *where, const char *what)
+int toolsi_inspect_report_corruption(struct toolsi_inspect *in, const char *where, const char *what)
 {
-    struct nodei_line *line = &in->rows.line;
+    struct toolsi_line *line = &in->rows.line;
     in->damage_count++;
-    nodei_line_begin(line, "DAMAGED");
+    toolsi_line_begin(line, "DAMAGED");
     if (where) {
-        nodei_line_str(line, "file", in->path);
-        nodei_line_str(line, "at", where);
+        toolsi_line_str(line, "file", in->path);
+        toolsi_line_str(line, "at", where);
     }
-    nodei_line_str(line, "what", what);
-    return nodei_line_end(line, in->err);
+    toolsi_line_str(line, "what", what);
+    return toolsi_line_end(line, in->err);
 }
 
-int nodei_inspect_report_if_corrupt(struct nodei_inspect *in, int rc, const char *where)
+int toolsi_inspect_report_if_corrupt(struct toolsi_inspect *in, int rc, const char *where)
 {
     if (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
         return rc;
     struct base_err what = {0};
     base_err_copy(&what, in->err);
     base_err_clear(in->err);
-    return nodei_inspect_report_corruption(in, where, what.text);
+    return toolsi_inspect_report_corruption(in, where, what.text);
 }
 
 /* File type detection. */
@@ -136,7 +136,7 @@ static bool is_text(const struct start *s)
 
 /* Printing small text files. */
 
-static int print_lines(struct nodei_inspect *in)
+static int print_lines(struct toolsi_inspect *in)
 {
     enum { TEXT_MAX = 1 << 20 };
     struct base_file *file;
@@ -149,9 +149,9 @@ static int print_lines(struct nodei_inspect *in)
     for (size_t at = 0; at < got && rc == BASE_OK;) {
         const char *end = memchr(text + at, '\n', got - at);
         size_t len = end ? (size_t)(end - text) - at : got - at;
-        nodei_line_begin(&in->rows.line, "line");
-        nodei_line_text(&in->rows.line, "text", base_slice(text + at, len));
-        rc = nodei_line_end(&in->rows.line, in->err);
+        toolsi_line_begin(&in->rows.line, "line");
+        toolsi_line_text(&in->rows.line, "text", base_slice(text + at, len));
+        rc = toolsi_line_end(&in->rows.line, in->err);
         at += len + 1;
     }
     base_file_close(file);
@@ -159,15 +159,15 @@ static int print_lines(struct nodei_inspect *in)
     return rc;
 }
 
-static int print_nothing(struct nodei_inspect *in)
+static int print_nothing(struct toolsi_inspect *in)
 {
     (void)in;
     return BASE_OK;
 }
 
-static int print_unknown(struct nodei_inspect *in)
+static int print_unknown(struct toolsi_inspect *in)
 {
-    return nodei_inspect_report_corruption(
+    return toolsi_inspect_report_corruption(
         in, "its first and last bytes",
         "no file of a data directory begins or ends so: another's, or its "
         "header (of an SSTable, its end) is damaged");
@@ -177,13 +177,13 @@ static int print_unknown(struct nodei_inspect *in)
 static const struct kind {
     const char *name;
     bool (*is)(const struct start *start); /* NULL matches any file */
-    int (*print)(struct nodei_inspect *in);
+    int (*print)(struct toolsi_inspect *in);
 } kinds[] = {
     {"blank", is_blank, print_nothing}, /* preallocated or empty */
-    {"commitlog", is_segment, nodei_inspect_records},
-    {"manifest", is_manifest, nodei_inspect_records},
-    {"sstable", is_sstable, nodei_inspect_sstable},
-    {"catalog", is_catalog, nodei_inspect_catalog},
+    {"commitlog", is_segment, toolsi_inspect_records},
+    {"manifest", is_manifest, toolsi_inspect_records},
+    {"sstable", is_sstable, toolsi_inspect_sstable},
+    {"catalog", is_catalog, toolsi_inspect_catalog},
     {"catalog_readers", is_reader_table, print_nothing},
     {"current_manifest", is_current, print_lines},
     {"owner", is_lock, print_lines},
@@ -194,7 +194,7 @@ static const struct kind {
     {"unknown", NULL, print_unknown},
 };
 
-static int find_kind(struct nodei_inspect *in, const struct kind **out, uint64_t *size)
+static int find_kind(struct toolsi_inspect *in, const struct kind **out, uint64_t *size)
 {
     uint8_t head[64], tail[8];
     struct start start = {0};
@@ -219,7 +219,7 @@ static int find_kind(struct nodei_inspect *in, const struct kind **out, uint64_t
 
 /* Files and directories. */
 
-static int inspect_file(struct nodei_inspect *in, const char *path, bool in_full)
+static int inspect_file(struct toolsi_inspect *in, const char *path, bool in_full)
 {
     const struct kind *kind;
     uint64_t size;
@@ -227,13 +227,13 @@ static int inspect_file(struct nodei_inspect *in, const char *path, bool in_full
     int rc = find_kind(in, &kind, &size);
     if (rc != BASE_OK)
         return rc;
-    nodei_line_begin(&in->rows.line, "file");
-    nodei_line_str(&in->rows.line, "path", path);
-    nodei_line_str(&in->rows.line, "kind", kind->name);
-    nodei_line_u64(&in->rows.line, "size", size);
-    rc = nodei_line_end(&in->rows.line, in->err);
+    toolsi_line_begin(&in->rows.line, "file");
+    toolsi_line_str(&in->rows.line, "path", path);
+    toolsi_line_str(&in->rows.line, "kind", kind->name);
+    toolsi_line_u64(&in->rows.line, "size", size);
+    rc = toolsi_line_end(&in->rows.line, in->err);
     if (rc == BASE_OK && in_full)
-        rc = nodei_inspect_report_if_corrupt(in, kind->print(in), "its beginning or end");
+        rc = toolsi_inspect_report_if_corrupt(in, kind->print(in), "its beginning or end");
     return rc;
 }
 
@@ -249,7 +249,7 @@ static int by_name(const void *a, const void *b)
 
 /* Prints one line per file, sorted by name, descending at most `depth` levels. A data directory has
  * three levels, but an unrelated directory may be deeper. */
-static int inspect_directory(struct nodei_inspect *in, const char *path, int depth)
+static int inspect_directory(struct toolsi_inspect *in, const char *path, int depth)
 {
     struct base_buf names;
     size_t count = 0, at = 0;
@@ -268,9 +268,9 @@ static int inspect_directory(struct nodei_inspect *in, const char *path, int dep
         char inner[NODEI_PATH_LEN_MAX];
         if (snprintf(inner, sizeof inner, "%s/%s", path, sorted[i]) >= (int)sizeof inner)
             rc = base_err_set(in->err, BASE_E_LIMIT, "%s: the path is too long", path);
-        else if (nodei_is_socket(inner))
+        else if (toolsi_is_socket(inner))
             continue; /* the owner's socket for other processes has no contents */
-        else if (!nodei_is_directory(inner))
+        else if (!toolsi_is_directory(inner))
             rc = inspect_file(in, inner, false);
         else if (depth > 0)
             rc = inspect_directory(in, inner, depth - 1);
@@ -282,20 +282,21 @@ static int inspect_directory(struct nodei_inspect *in, const char *path, int dep
     return rc;
 }
 
-int node_inspect(const char *argument, bool json, int (*print)(void *ctx, struct base_slice text),
-                 void *ctx, struct base_err *err)
+int tools_inspect(const char *argument, bool json, int (*print)(void *ctx, struct base_slice text),
+                  void *ctx, struct base_err *err)
 {
-    const struct nodei_printer printer = {print, ctx};
+    const struct toolsi_printer printer = {print, ctx};
     char path[NODEI_PATH_LEN_MAX];
-    int rc = nodei_resolve_argument(argument, path, err);
+    int rc = toolsi_resolve_argument(argument, path, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = nodei_schema_near(path);
+    struct base_schema *schema = toolsi_schema_near(path);
     struct base_err own = {0};
-    struct nodei_inspect in = {.err = err ? err : &own};
-    nodei_rows_init(&in.rows, schema, &printer, json);
-    rc = nodei_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
-    nodei_rows_fini(&in.rows);
+    struct toolsi_inspect in = {.err = err ? err : &own};
+    toolsi_rows_init(&in.rows, schema, &printer, json);
+    rc =
+        toolsi_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
+    toolsi_rows_fini(&in.rows);
     if (schema)
         base_schema_release(schema);
     if (rc == BASE_OK && in.damage_count)

@@ -11,43 +11,43 @@
 #include "tools/tools_private.h"
 
 struct catalog_file {
-    struct nodei_inspect *in;
+    struct toolsi_inspect *in;
     struct cat_catalog *catalog; /* the same file, for values that the catalog module decodes */
 };
 
 static int print_head(void *ctx, const struct cat_file_head *head)
 {
     struct catalog_file *c = ctx;
-    struct nodei_line *line = &c->in->rows.line;
-    nodei_line_begin(line, "catalog");
-    nodei_line_u64(line, "lmdb_version", head->version);
-    nodei_line_u64(line, "page_size", head->page_size);
-    nodei_line_u64(line, "pages", head->last_page + 1);
-    nodei_line_u64(line, "transaction", head->transaction);
-    nodei_line_u64(line, "entries", head->entries);
-    return nodei_line_end(line, c->in->err);
+    struct toolsi_line *line = &c->in->rows.line;
+    toolsi_line_begin(line, "catalog");
+    toolsi_line_u64(line, "lmdb_version", head->version);
+    toolsi_line_u64(line, "page_size", head->page_size);
+    toolsi_line_u64(line, "pages", head->last_page + 1);
+    toolsi_line_u64(line, "transaction", head->transaction);
+    toolsi_line_u64(line, "entries", head->entries);
+    return toolsi_line_end(line, c->in->err);
 }
 
 static int print_identity(struct catalog_file *c)
 {
-    struct nodei_line *line = &c->in->rows.line;
+    struct toolsi_line *line = &c->in->rows.line;
     struct cat_identity identity;
     int rc = cat_identity_get(c->catalog, &identity, c->in->err);
     if (rc != BASE_OK)
         return rc;
-    nodei_line_begin(line, "identity");
-    nodei_line_uuid(line, "host_id", identity.host_id);
-    nodei_line_str(line, "cluster_name", identity.cluster_name);
-    nodei_line_u64(line, "starts", identity.generation);
-    nodei_line_u64(line, "directory_format", identity.format_version);
-    return nodei_line_end(line, c->in->err);
+    toolsi_line_begin(line, "identity");
+    toolsi_line_uuid(line, "host_id", identity.host_id);
+    toolsi_line_str(line, "cluster_name", identity.cluster_name);
+    toolsi_line_u64(line, "starts", identity.generation);
+    toolsi_line_u64(line, "directory_format", identity.format_version);
+    return toolsi_line_end(line, c->in->err);
 }
 
 /* CQL. */
 
 /* Adds `cql` to the line, modifying the buffer. In text mode, each newline and the indentation
  * after it become one space. */
-static void put_cql(struct nodei_line *line, struct base_buf *cql)
+static void put_cql(struct toolsi_line *line, struct base_buf *cql)
 {
     size_t to = 0;
     for (size_t from = 0; from < cql->len && !line->is_json; from++) {
@@ -59,20 +59,20 @@ static void put_cql(struct nodei_line *line, struct base_buf *cql)
     cql->len = line->is_json ? cql->len : to;
     while (cql->len && (cql->data[cql->len - 1] == '\n' || cql->data[cql->len - 1] == ' '))
         cql->len--;
-    nodei_line_text(line, "cql", base_buf_view(cql));
+    toolsi_line_text(line, "cql", base_buf_view(cql));
 }
 
-static int print_cql(struct nodei_inspect *in, int rc, struct base_buf *cql)
+static int print_cql(struct toolsi_inspect *in, int rc, struct base_buf *cql)
 {
     if (rc != BASE_OK)
         return base_err_set(in->err, rc, "a definition as CQL: %s", base_err_words(rc));
-    nodei_line_begin(&in->rows.line, "schema");
+    toolsi_line_begin(&in->rows.line, "schema");
     put_cql(&in->rows.line, cql);
     base_buf_reset(cql);
-    return nodei_line_end(&in->rows.line, in->err);
+    return toolsi_line_end(&in->rows.line, in->err);
 }
 
-static int print_schema(struct nodei_inspect *in, const struct base_schema *schema)
+static int print_schema(struct toolsi_inspect *in, const struct base_schema *schema)
 {
     struct base_buf cql;
     int rc = BASE_OK;
@@ -95,49 +95,49 @@ static int print_schema(struct nodei_inspect *in, const struct base_schema *sche
 
 /* Members. */
 
-static void put_location(struct nodei_line *line, struct base_slice address, struct base_slice dc,
+static void put_location(struct toolsi_line *line, struct base_slice address, struct base_slice dc,
                          struct base_slice rack, size_t token_count)
 {
-    nodei_line_text(line, "address", address);
-    nodei_line_text(line, "dc", dc);
-    nodei_line_text(line, "rack", rack);
+    toolsi_line_text(line, "address", address);
+    toolsi_line_text(line, "dc", dc);
+    toolsi_line_text(line, "rack", rack);
     if (token_count)
-        nodei_line_u64(line, "tokens", token_count);
+        toolsi_line_u64(line, "tokens", token_count);
 }
 
-static int print_ring(struct nodei_inspect *in, struct base_slice value)
+static int print_ring(struct toolsi_inspect *in, struct base_slice value)
 {
     static const char *const states[] = {[RING_MEMBER_JOINING] = "joining",
                                          [RING_MEMBER_NORMAL] = "normal",
                                          [RING_MEMBER_LEAVING] = "leaving"};
-    struct nodei_line *line = &in->rows.line;
+    struct toolsi_line *line = &in->rows.line;
     struct ring_state *ring;
     int rc = ring_state_decode(value, &ring, in->err);
     if (rc != BASE_OK)
         return rc;
-    nodei_line_begin(line, "ring");
-    nodei_line_u64(line, "epoch", ring->epoch);
-    nodei_line_uuid(line, "cluster_id", ring->cluster_id);
-    nodei_line_text(line, "cluster_name", ring->cluster_name);
-    nodei_line_u64(line, "members", ring->member_count);
-    rc = nodei_line_end(line, in->err);
+    toolsi_line_begin(line, "ring");
+    toolsi_line_u64(line, "epoch", ring->epoch);
+    toolsi_line_uuid(line, "cluster_id", ring->cluster_id);
+    toolsi_line_text(line, "cluster_name", ring->cluster_name);
+    toolsi_line_u64(line, "members", ring->member_count);
+    rc = toolsi_line_end(line, in->err);
     for (size_t i = 0; i < ring->member_count && rc == BASE_OK; i++) {
         const struct ring_member *m = &ring->members[i];
-        nodei_line_begin(line, "member");
-        nodei_line_uuid(line, "host_id", m->host_id);
-        nodei_line_str(line, "state", states[m->state]);
+        toolsi_line_begin(line, "member");
+        toolsi_line_uuid(line, "host_id", m->host_id);
+        toolsi_line_str(line, "state", states[m->state]);
         if (m->voter)
-            nodei_line_flag(line, "voter");
+            toolsi_line_flag(line, "voter");
         put_location(line, m->address, m->dc, m->rack, m->token_count);
-        rc = nodei_line_end(line, in->err);
+        rc = toolsi_line_end(line, in->err);
     }
     for (size_t g = 0; g < ring->moves_count && rc == BASE_OK; g++) {
         const struct ring_moves *moves = &ring->moves[g];
-        nodei_line_begin(line, "moves");
-        nodei_line_text(line, "keyspace", moves->keyspaces[0]);
-        nodei_line_u64(line, "keyspaces", moves->keyspace_count);
-        nodei_line_u64(line, "ranges", moves->count);
-        rc = nodei_line_end(line, in->err);
+        toolsi_line_begin(line, "moves");
+        toolsi_line_text(line, "keyspace", moves->keyspaces[0]);
+        toolsi_line_u64(line, "keyspaces", moves->keyspace_count);
+        toolsi_line_u64(line, "ranges", moves->count);
+        rc = toolsi_line_end(line, in->err);
     }
     ring_state_release(ring);
     return rc;
@@ -145,7 +145,8 @@ static int print_ring(struct nodei_inspect *in, struct base_slice value)
 
 /* The metadata log. */
 
-static int put_topology(struct nodei_inspect *in, struct base_arena *arena, struct base_slice bytes)
+static int put_topology(struct toolsi_inspect *in, struct base_arena *arena,
+                        struct base_slice bytes)
 {
     static const char *const kinds[] = {
         [RING_CHANGE_FORM] = "form",         [RING_CHANGE_JOIN] = "join",
@@ -156,25 +157,25 @@ static int put_topology(struct nodei_inspect *in, struct base_arena *arena, stru
         [RING_CHANGE_RECOVER] = "recover",   [RING_CHANGE_LEAVE_OUT] = "left_out",
         [RING_CHANGE_REBUILD] = "rebuild",
     };
-    struct nodei_line *line = &in->rows.line;
+    struct toolsi_line *line = &in->rows.line;
     struct ring_change change;
     int rc = ring_change_decode(arena, bytes, &change, in->err);
     if (rc != BASE_OK)
         return rc;
-    nodei_line_str(line, "member", kinds[change.kind]);
-    nodei_line_uuid(line, "host_id", change.host_id);
+    toolsi_line_str(line, "member", kinds[change.kind]);
+    toolsi_line_uuid(line, "host_id", change.host_id);
     if (change.address.len)
         put_location(line, change.address, change.dc, change.rack, change.token_count);
     if (change.kind == RING_CHANGE_REPLACE || change.kind == RING_CHANGE_VOTER)
-        nodei_line_uuid(line, "replaces", change.other);
+        toolsi_line_uuid(line, "replaces", change.other);
     if (change.span_count)
-        nodei_line_u64(line, "ranges", change.span_count);
+        toolsi_line_u64(line, "ranges", change.span_count);
     if (change.kind == RING_CHANGE_REPAIRED)
-        nodei_line_time_us(line, "time", change.repaired_s * 1000000);
+        toolsi_line_time_us(line, "time", change.repaired_s * 1000000);
     return BASE_OK;
 }
 
-static int put_change(struct nodei_inspect *in, struct base_arena *arena,
+static int put_change(struct toolsi_inspect *in, struct base_arena *arena,
                       const struct base_change *change)
 {
     static const char *const kinds[] = {
@@ -190,19 +191,19 @@ static int put_change(struct nodei_inspect *in, struct base_arena *arena,
         [BASE_CHANGE_TABLE_TRUNCATE] = "truncate",
         [BASE_CHANGE_TOPOLOGY] = "topology",
     };
-    struct nodei_line *line = &in->rows.line;
-    nodei_line_str(line, "change", kinds[change->kind]);
+    struct toolsi_line *line = &in->rows.line;
+    toolsi_line_str(line, "change", kinds[change->kind]);
     if (!base_uuid_equal(change->proposal, (struct base_uuid){{0}}))
-        nodei_line_uuid(line, "proposal", change->proposal);
+        toolsi_line_uuid(line, "proposal", change->proposal);
     if (change->kind == BASE_CHANGE_TOPOLOGY)
         return put_topology(in, arena, change->topology);
-    nodei_line_text(line, "keyspace", change->keyspace);
+    toolsi_line_text(line, "keyspace", change->keyspace);
     if (change->name.len)
-        nodei_line_text(line, "name", change->name);
+        toolsi_line_text(line, "name", change->name);
     if (change->kind == BASE_CHANGE_TABLE_DROP || change->kind == BASE_CHANGE_TABLE_TRUNCATE)
-        nodei_line_uuid(line, "table_id", change->table_id);
+        toolsi_line_uuid(line, "table_id", change->table_id);
     if (change->kind == BASE_CHANGE_TABLE_TRUNCATE)
-        nodei_line_time_us(line, "time", change->time_us);
+        toolsi_line_time_us(line, "time", change->time_us);
     if (!change->table_new && !change->keyspace_new)
         return BASE_OK;
     struct base_buf cql;
@@ -215,18 +216,18 @@ static int put_change(struct nodei_inspect *in, struct base_arena *arena,
     return rc == BASE_OK ? rc : base_err_set(in->err, rc, "%s", base_err_words(rc));
 }
 
-static int print_log_entry(struct nodei_inspect *in, uint64_t epoch, struct base_slice value)
+static int print_log_entry(struct toolsi_inspect *in, uint64_t epoch, struct base_slice value)
 {
     struct base_arena arena;
     struct base_change change;
     base_arena_init(&arena);
     int rc = base_change_decode(&arena, value, &change, in->err);
-    nodei_line_begin(&in->rows.line, "log_entry");
-    nodei_line_u64(&in->rows.line, "epoch", epoch);
+    toolsi_line_begin(&in->rows.line, "log_entry");
+    toolsi_line_u64(&in->rows.line, "epoch", epoch);
     if (rc == BASE_OK)
         rc = put_change(in, &arena, &change);
     if (rc == BASE_OK)
-        rc = nodei_line_end(&in->rows.line, in->err);
+        rc = toolsi_line_end(&in->rows.line, in->err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -240,24 +241,24 @@ static bool begins_with(struct base_slice key, const char *prefix)
 
 /* Prints a value that has no decoder here: as an integer if it has 4 or 8 bytes, otherwise as
  * hex. */
-static int print_other(struct nodei_inspect *in, struct base_slice key, struct base_slice value)
+static int print_other(struct toolsi_inspect *in, struct base_slice key, struct base_slice value)
 {
-    struct nodei_line *line = &in->rows.line;
-    nodei_line_begin(line, begins_with(key, "local/") ? "local" : "entry");
-    nodei_line_text(line, "key", key);
+    struct toolsi_line *line = &in->rows.line;
+    toolsi_line_begin(line, begins_with(key, "local/") ? "local" : "entry");
+    toolsi_line_text(line, "key", key);
     if (value.len == 8)
-        nodei_line_i64(line, "value", (int64_t)base_get_le64(value.data));
+        toolsi_line_i64(line, "value", (int64_t)base_get_le64(value.data));
     else if (value.len == 4)
-        nodei_line_u64(line, "value", base_get_le32(value.data));
+        toolsi_line_u64(line, "value", base_get_le32(value.data));
     else
-        nodei_line_hex(line, "value", value);
-    return nodei_line_end(line, in->err);
+        toolsi_line_hex(line, "value", value);
+    return toolsi_line_end(line, in->err);
 }
 
 static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
 {
     struct catalog_file *c = ctx;
-    struct nodei_inspect *in = c->in;
+    struct toolsi_inspect *in = c->in;
     char where[64];
     int rc;
     snprintf(where, sizeof where, "key %.*s", key.len < 40 ? (int)key.len : 40,
@@ -280,16 +281,16 @@ static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
     } else {
         rc = print_other(in, key, value);
     }
-    return nodei_inspect_report_if_corrupt(in, rc, where);
+    return toolsi_inspect_report_if_corrupt(in, rc, where);
 }
 
 static int report_fault(void *ctx, const struct base_err *fault)
 {
     struct catalog_file *c = ctx;
-    return nodei_inspect_report_corruption(c->in, NULL, base_err_text(fault));
+    return toolsi_inspect_report_corruption(c->in, NULL, base_err_text(fault));
 }
 
-int nodei_inspect_catalog(struct nodei_inspect *in)
+int toolsi_inspect_catalog(struct toolsi_inspect *in)
 {
     struct catalog_file c = {.in = in};
     const struct cat_file_visitor visitor = {print_head, print_pair, report_fault, &c};

@@ -8,32 +8,32 @@
 #include "tools/tools_private.h"
 
 struct records {
-    struct nodei_inspect *in;
+    struct toolsi_inspect *in;
     struct lsm_records_head head;
 };
 
 static int print_head(void *ctx, const struct lsm_records_head *head)
 {
     struct records *r = ctx;
-    struct nodei_line *line = &r->in->rows.line;
+    struct toolsi_line *line = &r->in->rows.line;
     r->head = *head;
     bool is_log = head->kind == LSM_FILE_SEGMENT;
-    nodei_line_begin(line, is_log ? "commitlog" : "manifest");
-    nodei_line_u64(line, "version", head->version);
-    nodei_line_u64(line, is_log ? "segment" : "number", head->number);
-    nodei_line_u64(line, "salt", head->salt);
-    int rc = nodei_line_end(line, r->in->err);
+    toolsi_line_begin(line, is_log ? "commitlog" : "manifest");
+    toolsi_line_u64(line, "version", head->version);
+    toolsi_line_u64(line, is_log ? "segment" : "number", head->number);
+    toolsi_line_u64(line, "salt", head->salt);
+    int rc = toolsi_line_end(line, r->in->err);
     return rc == BASE_OK && head->is_damaged
-               ? nodei_inspect_report_corruption(r->in, "offset 0", "the header")
+               ? toolsi_inspect_report_corruption(r->in, "offset 0", "the header")
                : rc;
 }
 
 /* Adds a commit log position as SEGMENT:OFFSET (docs/formats/commitlog.md). */
-static void put_position(struct nodei_line *line, const char *name, uint64_t position)
+static void put_position(struct toolsi_line *line, const char *name, uint64_t position)
 {
     char text[40];
     snprintf(text, sizeof text, "%" PRIu64 ":%" PRIu64, position >> 32, position & UINT32_MAX);
-    nodei_line_str(line, name, text);
+    toolsi_line_str(line, name, text);
 }
 
 static const char *kind_name(uint32_t kind)
@@ -55,35 +55,35 @@ static int print_edit(struct records *r, struct base_slice payload)
         [LSM_EDIT_FENCE] = "fence",     [LSM_EDIT_UNFENCE] = "unfence",
         [LSM_EDIT_BOUNDS] = "bounds",
     };
-    struct nodei_line *line = &r->in->rows.line;
+    struct toolsi_line *line = &r->in->rows.line;
     struct base_reader in = base_reader(payload);
     int rc = BASE_OK;
     while (base_reader_left(&in) && rc == BASE_OK) {
         struct lsm_edit edit;
         if (!lsm_edit_next(&in, &edit))
             return base_err_set(r->in->err, BASE_E_CORRUPT, "an edit is damaged");
-        nodei_line_begin(line, names[edit.kind]);
+        toolsi_line_begin(line, names[edit.kind]);
         switch (edit.kind) {
         case LSM_EDIT_ADD:
         case LSM_EDIT_REMOVE:
-            nodei_line_u64(line, "sstable", edit.number);
+            toolsi_line_u64(line, "sstable", edit.number);
             break;
         case LSM_EDIT_FLUSHED:
         case LSM_EDIT_LOG_LOW:
             put_position(line, "position", edit.number);
             break;
         case LSM_EDIT_NEXT_ID:
-            nodei_line_u64(line, "id", edit.number);
+            toolsi_line_u64(line, "id", edit.number);
             break;
         case LSM_EDIT_REPAIRED:
-            nodei_line_u64(line, "sstable", edit.number);
+            toolsi_line_u64(line, "sstable", edit.number);
             break;
         case LSM_EDIT_FENCE:
         case LSM_EDIT_BOUNDS:
             if (edit.number)
-                nodei_line_u64(line, "sstable", edit.number);
-            nodei_line_i64(line, "first_token", edit.first);
-            nodei_line_i64(line, "last_token", edit.last);
+                toolsi_line_u64(line, "sstable", edit.number);
+            toolsi_line_i64(line, "first_token", edit.first);
+            toolsi_line_i64(line, "last_token", edit.last);
             break;
         case LSM_EDIT_UNFENCE:
         case LSM_EDIT_LATER:
@@ -91,12 +91,12 @@ static int print_edit(struct records *r, struct base_slice payload)
             break;
         }
         if (edit.kind == LSM_EDIT_ADD)
-            nodei_line_u64(line, "size", edit.file_size);
+            toolsi_line_u64(line, "size", edit.file_size);
         if (edit.kind == LSM_EDIT_ADD || edit.kind == LSM_EDIT_FLUSHED ||
             edit.kind == LSM_EDIT_DROP || edit.kind == LSM_EDIT_FENCE ||
             edit.kind == LSM_EDIT_UNFENCE)
-            nodei_rows_put_table(&r->in->rows, edit.table);
-        rc = nodei_line_end(line, r->in->err);
+            toolsi_rows_put_table(&r->in->rows, edit.table);
+        rc = toolsi_line_end(line, r->in->err);
     }
     return rc;
 }
@@ -104,44 +104,44 @@ static int print_edit(struct records *r, struct base_slice payload)
 static int print_record(void *ctx, uint64_t offset, const struct lsm_record *record)
 {
     struct records *r = ctx;
-    struct nodei_line *line = &r->in->rows.line;
+    struct toolsi_line *line = &r->in->rows.line;
     char where[40];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
-    nodei_line_begin(line, kind_name(record->kind));
-    nodei_line_u64(line, "offset", offset);
-    nodei_line_u64(line, "size", record->payload.len);
+    toolsi_line_begin(line, kind_name(record->kind));
+    toolsi_line_u64(line, "offset", offset);
+    toolsi_line_u64(line, "size", record->payload.len);
     if (r->head.kind == LSM_FILE_SEGMENT)
         put_position(line, "synced", record->synced);
     else
-        nodei_line_u64(line, "synced", record->synced);
+        toolsi_line_u64(line, "synced", record->synced);
     if (record->kind == LSM_RECORD_GROUP)
-        nodei_line_u64(line, "mutations", record->count);
+        toolsi_line_u64(line, "mutations", record->count);
     if (record->kind == LSM_RECORD_CANCEL && record->payload.len == 8)
         put_position(line, "group", base_get_le64(record->payload.data));
-    int rc = nodei_line_end(line, r->in->err);
+    int rc = toolsi_line_end(line, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_GROUP)
-        rc = nodei_rows_mutations(&r->in->rows, record->payload, r->in->err);
+        rc = toolsi_rows_mutations(&r->in->rows, record->payload, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_EDIT)
         rc = print_edit(r, record->payload);
-    return nodei_inspect_report_if_corrupt(r->in, rc, where);
+    return toolsi_inspect_report_if_corrupt(r->in, rc, where);
 }
 
 static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_damaged)
 {
     struct records *r = ctx;
-    struct nodei_line *line = &r->in->rows.line;
+    struct toolsi_line *line = &r->in->rows.line;
     char where[40], what[64];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
     snprintf(what, sizeof what, "%" PRIu64 " bytes that were synced hold no record", len);
     if (is_damaged)
-        return nodei_inspect_report_corruption(r->in, where, what);
-    nodei_line_begin(line, "unused");
-    nodei_line_u64(line, "offset", offset);
-    nodei_line_u64(line, "size", len);
-    return nodei_line_end(line, r->in->err);
+        return toolsi_inspect_report_corruption(r->in, where, what);
+    toolsi_line_begin(line, "unused");
+    toolsi_line_u64(line, "offset", offset);
+    toolsi_line_u64(line, "size", len);
+    return toolsi_line_end(line, r->in->err);
 }
 
-int nodei_inspect_records(struct nodei_inspect *in)
+int toolsi_inspect_records(struct toolsi_inspect *in)
 {
     struct records r = {.in = in};
     const struct lsm_records_visitor visitor = {print_head, print_record, print_gap, &r};

@@ -11,7 +11,7 @@
 #include "tools/tools_private.h"
 
 struct sstable {
-    struct nodei_inspect *in;
+    struct toolsi_inspect *in;
     bool is_index;
     uint32_t index_id;
     char where[48]; /* location of the current block, for error reports */
@@ -19,47 +19,47 @@ struct sstable {
 
 /* Statistics. */
 
-size_t nodei_sstable_statistics(const struct lsm_sstable_info *info, char ids[3][37],
-                                struct nodei_statistic out[NODEI_STATISTICS_MAX])
+size_t toolsi_sstable_statistics(const struct lsm_sstable_info *info, char ids[3][37],
+                                 struct toolsi_statistic out[TOOLSI_STATISTICS_MAX])
 {
     base_uuid_print(info->table_id, ids[0]);
     base_uuid_print(info->host_id, ids[1]);
     base_uuid_print(info->pending_repair, ids[2]);
     const char *compressor = base_compressor_name((enum base_compressor)info->compressor);
-    const struct nodei_statistic members[] = {
-        {"table", "Table", NODEI_TEXT, 0, 0, info->table_name},
-        {"table_id", "Table id", NODEI_TEXT, 0, 0, ids[0]},
-        {"originating_host_id", "Originating host id", NODEI_TEXT, 0, 0, ids[1]},
-        {"format_version", "Format version", NODEI_U64, info->format_version, 0, NULL},
-        {"id", "Id", NODEI_U64, info->id, 0, NULL},
-        {"level", "SSTable Level", NODEI_U64, info->level, 0, NULL},
-        {"file_size", "File size", NODEI_U64, info->file_size, 0, NULL},
-        {"data_size_uncompressed", "Data size uncompressed", NODEI_U64,
+    const struct toolsi_statistic members[] = {
+        {"table", "Table", TOOLSI_TEXT, 0, 0, info->table_name},
+        {"table_id", "Table id", TOOLSI_TEXT, 0, 0, ids[0]},
+        {"originating_host_id", "Originating host id", TOOLSI_TEXT, 0, 0, ids[1]},
+        {"format_version", "Format version", TOOLSI_U64, info->format_version, 0, NULL},
+        {"id", "Id", TOOLSI_U64, info->id, 0, NULL},
+        {"level", "SSTable Level", TOOLSI_U64, info->level, 0, NULL},
+        {"file_size", "File size", TOOLSI_U64, info->file_size, 0, NULL},
+        {"data_size_uncompressed", "Data size uncompressed", TOOLSI_U64,
          info->data_bytes_uncompressed, 0, NULL},
-        {"compressor", "Compressor", NODEI_TEXT, 0, 0, compressor ? compressor : "unknown"},
-        {"blocks", "Blocks", NODEI_U64, info->block_count, 0, NULL},
-        {"index_size", "Index size", NODEI_U64, info->index_bytes, 0, NULL},
-        {"bloom_filter_size", "Bloom filter size", NODEI_U64, info->filter_bytes, 0, NULL},
-        {"partitions", "Partitions", NODEI_U64, info->partition_count, 0, NULL},
-        {"rows", "Rows", NODEI_U64, info->row_count, 0, NULL},
-        {"cells", "Cells", NODEI_U64, info->cell_count, 0, NULL},
-        {"tombstones", "Tombstones", NODEI_U64, info->tombstone_count, 0, NULL},
-        {"range_tombstone_bounds", "Range tombstone bounds", NODEI_U64, info->marker_count, 0,
+        {"compressor", "Compressor", TOOLSI_TEXT, 0, 0, compressor ? compressor : "unknown"},
+        {"blocks", "Blocks", TOOLSI_U64, info->block_count, 0, NULL},
+        {"index_size", "Index size", TOOLSI_U64, info->index_bytes, 0, NULL},
+        {"bloom_filter_size", "Bloom filter size", TOOLSI_U64, info->filter_bytes, 0, NULL},
+        {"partitions", "Partitions", TOOLSI_U64, info->partition_count, 0, NULL},
+        {"rows", "Rows", TOOLSI_U64, info->row_count, 0, NULL},
+        {"cells", "Cells", TOOLSI_U64, info->cell_count, 0, NULL},
+        {"tombstones", "Tombstones", TOOLSI_U64, info->tombstone_count, 0, NULL},
+        {"range_tombstone_bounds", "Range tombstone bounds", TOOLSI_U64, info->marker_count, 0,
          NULL},
-        {"partition_size_max", "Largest partition", NODEI_U64, info->partition_size_max, 0, NULL},
-        {"first_token", "First token", NODEI_I64, 0, info->token_min, NULL},
-        {"last_token", "Last token", NODEI_I64, 0, info->token_max, NULL},
-        {"minimum_timestamp", "Minimum timestamp", NODEI_I64, 0, info->ts_min, NULL},
-        {"maximum_timestamp", "Maximum timestamp", NODEI_I64, 0, info->ts_max, NULL},
-        {"minimum_local_deletion_time", "SSTable min local deletion time", NODEI_I64, 0,
+        {"partition_size_max", "Largest partition", TOOLSI_U64, info->partition_size_max, 0, NULL},
+        {"first_token", "First token", TOOLSI_I64, 0, info->token_min, NULL},
+        {"last_token", "Last token", TOOLSI_I64, 0, info->token_max, NULL},
+        {"minimum_timestamp", "Minimum timestamp", TOOLSI_I64, 0, info->ts_min, NULL},
+        {"maximum_timestamp", "Maximum timestamp", TOOLSI_I64, 0, info->ts_max, NULL},
+        {"minimum_local_deletion_time", "SSTable min local deletion time", TOOLSI_I64, 0,
          info->local_s_min, NULL},
-        {"maximum_local_deletion_time", "SSTable max local deletion time", NODEI_I64, 0,
+        {"maximum_local_deletion_time", "SSTable max local deletion time", TOOLSI_I64, 0,
          info->local_s_max, NULL},
-        {"ttl_max", "TTL max", NODEI_I64, 0, info->ttl_max, NULL},
-        {"commitlog_from", "Commit log from", NODEI_U64, info->commitlog_from, 0, NULL},
-        {"commitlog_upto", "Commit log upto", NODEI_U64, info->commitlog_upto, 0, NULL},
-        {"repaired_at_ms", "Repaired at", NODEI_I64, 0, info->repaired_at_ms, NULL},
-        {"pending_repair", "Pending repair", NODEI_TEXT, 0, 0, ids[2]},
+        {"ttl_max", "TTL max", TOOLSI_I64, 0, info->ttl_max, NULL},
+        {"commitlog_from", "Commit log from", TOOLSI_U64, info->commitlog_from, 0, NULL},
+        {"commitlog_upto", "Commit log upto", TOOLSI_U64, info->commitlog_upto, 0, NULL},
+        {"repaired_at_ms", "Repaired at", TOOLSI_I64, 0, info->repaired_at_ms, NULL},
+        {"pending_repair", "Pending repair", TOOLSI_TEXT, 0, 0, ids[2]},
     };
     memcpy(out, members, sizeof members);
     return BASE_COUNT(members);
@@ -68,64 +68,64 @@ size_t nodei_sstable_statistics(const struct lsm_sstable_info *info, char ids[3]
 static int print_info(void *ctx, const struct lsm_sstable_info *info, bool is_index)
 {
     struct sstable *s = ctx;
-    struct nodei_line *line = &s->in->rows.line;
-    struct nodei_statistic statistics[NODEI_STATISTICS_MAX];
+    struct toolsi_line *line = &s->in->rows.line;
+    struct toolsi_statistic statistics[TOOLSI_STATISTICS_MAX];
     char ids[3][37];
-    size_t n = nodei_sstable_statistics(info, ids, statistics);
-    nodei_rows_table(&s->in->rows, info->table_id);
+    size_t n = toolsi_sstable_statistics(info, ids, statistics);
+    toolsi_rows_table(&s->in->rows, info->table_id);
     s->is_index = is_index;
     s->index_id = info->level;
-    nodei_line_begin(line, is_index ? "index" : "sstable");
+    toolsi_line_begin(line, is_index ? "index" : "sstable");
     for (size_t i = 0; i < n; i++) {
-        const struct nodei_statistic *statistic = &statistics[i];
-        if (statistic->kind == NODEI_U64)
-            nodei_line_u64(line, statistic->key, statistic->u64);
-        else if (statistic->kind == NODEI_I64)
-            nodei_line_i64(line, statistic->key, statistic->i64);
+        const struct toolsi_statistic *statistic = &statistics[i];
+        if (statistic->kind == TOOLSI_U64)
+            toolsi_line_u64(line, statistic->key, statistic->u64);
+        else if (statistic->kind == TOOLSI_I64)
+            toolsi_line_i64(line, statistic->key, statistic->i64);
         else
-            nodei_line_str(line, statistic->key, statistic->text);
+            toolsi_line_str(line, statistic->key, statistic->text);
     }
-    return nodei_line_end(line, s->in->err);
+    return toolsi_line_end(line, s->in->err);
 }
 
 static int print_section(void *ctx, const struct lsm_sstable_section *section)
 {
     struct sstable *s = ctx;
-    struct nodei_line *line = &s->in->rows.line;
-    nodei_line_begin(line, "section");
-    nodei_line_str(line, "name", section->name);
-    nodei_line_u64(line, "offset", section->offset);
-    nodei_line_u64(line, "size", section->len);
+    struct toolsi_line *line = &s->in->rows.line;
+    toolsi_line_begin(line, "section");
+    toolsi_line_str(line, "name", section->name);
+    toolsi_line_u64(line, "offset", section->offset);
+    toolsi_line_u64(line, "size", section->len);
     if (section->levels)
-        nodei_line_u64(line, "levels", section->levels);
+        toolsi_line_u64(line, "levels", section->levels);
     if (section->probes) {
-        nodei_line_u64(line, "probes", section->probes);
-        nodei_line_u64(line, "percent_set", (uint64_t)(section->fill * 100 + 0.5));
+        toolsi_line_u64(line, "probes", section->probes);
+        toolsi_line_u64(line, "percent_set", (uint64_t)(section->fill * 100 + 0.5));
     }
-    return nodei_line_end(line, s->in->err);
+    return toolsi_line_end(line, s->in->err);
 }
 
 static int print_block(void *ctx, const struct lsm_sstable_block *block)
 {
     struct sstable *s = ctx;
-    struct nodei_line *line = &s->in->rows.line;
+    struct toolsi_line *line = &s->in->rows.line;
     snprintf(s->where, sizeof s->where, "data block at offset %" PRIu64, block->offset);
-    nodei_line_begin(line, block->level ? "index_block" : "block");
-    nodei_line_u64(line, "offset", block->offset);
-    nodei_line_u64(line, "size", block->len);
-    nodei_line_u64(line, "uncompressed", block->size);
+    toolsi_line_begin(line, block->level ? "index_block" : "block");
+    toolsi_line_u64(line, "offset", block->offset);
+    toolsi_line_u64(line, "size", block->len);
+    toolsi_line_u64(line, "uncompressed", block->size);
     if (block->level)
-        nodei_line_u64(line, "level", block->level);
-    nodei_line_u64(line, block->level ? "children" : "partitions", block->keys);
+        toolsi_line_u64(line, "level", block->level);
+    toolsi_line_u64(line, block->level ? "children" : "partitions", block->keys);
     if (!block->level)
-        nodei_line_u64(line, "rows", block->rows);
-    return nodei_line_end(line, s->in->err);
+        toolsi_line_u64(line, "rows", block->rows);
+    return toolsi_line_end(line, s->in->err);
 }
 
 static int report_fault(void *ctx, const struct base_err *fault)
 {
     struct sstable *s = ctx;
-    return nodei_inspect_report_corruption(s->in, NULL, base_err_text(fault));
+    return toolsi_inspect_report_corruption(s->in, NULL, base_err_text(fault));
 }
 
 /* Rows. */
@@ -158,7 +158,7 @@ static const struct base_type *type_of_terms(const struct sstable *s)
 
 static int print_index_entry(struct sstable *s, struct base_slice ckey)
 {
-    struct nodei_rows *rows = &s->in->rows;
+    struct toolsi_rows *rows = &s->in->rows;
     const struct base_type *type = type_of_terms(s);
     struct lsm_row_key row_key;
     struct base_buf term, value;
@@ -170,21 +170,21 @@ static int print_index_entry(struct sstable *s, struct base_slice ckey)
     base_buf_init(&value, BASE_PKEY_LEN_MAX);
     int rc = base_pkey_decode(rows->partition.pkey, &term, s->in->err);
     struct base_reader reader = base_reader(base_buf_view(&term));
-    nodei_line_begin(&rows->line, "entry");
+    toolsi_line_begin(&rows->line, "entry");
     if (rc == BASE_OK && type &&
         base_ckey_get(type, false, &reader, &value, &empty, &position, NULL) == BASE_OK)
-        nodei_line_value(&rows->line, "term", type, base_buf_view(&value));
+        toolsi_line_value(&rows->line, "term", type, base_buf_view(&value));
     else /* the type is unknown, or a long term was truncated */
-        nodei_line_hex(&rows->line, "term", base_buf_view(&term));
+        toolsi_line_hex(&rows->line, "term", base_buf_view(&term));
     if (row_key.pkey.len)
-        nodei_rows_put_key(rows, row_key.pkey);
+        toolsi_rows_put_key(rows, row_key.pkey);
     else
-        nodei_line_i64(&rows->line, "token", row_key.token);
+        toolsi_line_i64(&rows->line, "token", row_key.token);
     if (row_key.ckey.len)
-        nodei_rows_put_clustering(rows, row_key.ckey, (struct base_slice){0});
+        toolsi_rows_put_clustering(rows, row_key.ckey, (struct base_slice){0});
     base_buf_fini(&term);
     base_buf_fini(&value);
-    return rc == BASE_OK ? nodei_line_end(&rows->line, s->in->err) : rc;
+    return rc == BASE_OK ? toolsi_line_end(&rows->line, s->in->err) : rc;
 }
 
 static int print_partition(void *ctx, const struct base_partition *partition, bool continued)
@@ -194,19 +194,19 @@ static int print_partition(void *ctx, const struct base_partition *partition, bo
         s->in->rows.partition = *partition;
         return BASE_OK;
     }
-    return nodei_inspect_report_if_corrupt(
-        s->in, nodei_rows_partition(&s->in->rows, partition, s->in->err), s->where);
+    return toolsi_inspect_report_if_corrupt(
+        s->in, toolsi_rows_partition(&s->in->rows, partition, s->in->err), s->where);
 }
 
 static int print_item(void *ctx, const struct base_item *item)
 {
     struct sstable *s = ctx;
     int rc = s->is_index ? print_index_entry(s, item->ckey)
-                         : nodei_rows_item(&s->in->rows, item, s->in->err);
-    return nodei_inspect_report_if_corrupt(s->in, rc, s->where);
+                         : toolsi_rows_item(&s->in->rows, item, s->in->err);
+    return toolsi_inspect_report_if_corrupt(s->in, rc, s->where);
 }
 
-int nodei_inspect_sstable(struct nodei_inspect *in)
+int toolsi_inspect_sstable(struct toolsi_inspect *in)
 {
     struct sstable s = {.in = in};
     const struct lsm_sstable_visitor visitor = {.info = print_info,
@@ -222,14 +222,14 @@ int nodei_inspect_sstable(struct nodei_inspect *in)
 /* `ringlet sstable dump`, which prints only the data. */
 
 struct dump {
-    struct nodei_rows rows;
+    struct toolsi_rows rows;
     struct base_err *err;
 };
 
 static int dump_info(void *ctx, const struct lsm_sstable_info *info, bool is_index)
 {
     struct dump *d = ctx;
-    nodei_rows_table(&d->rows, info->table_id);
+    toolsi_rows_table(&d->rows, info->table_id);
     return is_index ? base_err_set(d->err, BASE_E_INVALID,
                                    "an index's file has no rows: ringlet inspect shows it")
                     : BASE_OK;
@@ -239,7 +239,7 @@ static int dump_partition(void *ctx, const struct base_partition *partition, boo
 {
     struct dump *d = ctx;
     if (!continued)
-        return nodei_rows_partition(&d->rows, partition, d->err);
+        return toolsi_rows_partition(&d->rows, partition, d->err);
     d->rows.partition = *partition;
     return BASE_OK;
 }
@@ -247,17 +247,17 @@ static int dump_partition(void *ctx, const struct base_partition *partition, boo
 static int dump_item(void *ctx, const struct base_item *item)
 {
     struct dump *d = ctx;
-    return nodei_rows_item(&d->rows, item, d->err);
+    return toolsi_rows_item(&d->rows, item, d->err);
 }
 
-int nodei_sstable_dump(const char *path, const struct base_schema *schema,
-                       const struct nodei_printer *printer, struct base_err *err)
+int toolsi_sstable_dump(const char *path, const struct base_schema *schema,
+                        const struct toolsi_printer *printer, struct base_err *err)
 {
     struct dump d = {.err = err};
     const struct lsm_sstable_visitor visitor = {
         .info = dump_info, .partition = dump_partition, .item = dump_item, .ctx = &d};
-    nodei_rows_init(&d.rows, schema, printer, true);
+    toolsi_rows_init(&d.rows, schema, printer, true);
     int rc = lsm_sstable_visit(node_posix_fs(), path, &visitor, err);
-    nodei_rows_fini(&d.rows);
+    toolsi_rows_fini(&d.rows);
     return rc;
 }

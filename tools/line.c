@@ -10,14 +10,14 @@
 
 #define LINE_SIZE_MAX (256u << 20)
 
-void nodei_line_init(struct nodei_line *line, const struct nodei_printer *printer, bool is_json)
+void toolsi_line_init(struct toolsi_line *line, const struct toolsi_printer *printer, bool is_json)
 {
-    *line = (struct nodei_line){.printer = printer, .is_json = is_json};
+    *line = (struct toolsi_line){.printer = printer, .is_json = is_json};
     base_buf_init(&line->text, LINE_SIZE_MAX);
     base_buf_init(&line->scratch, LINE_SIZE_MAX);
 }
 
-void nodei_line_fini(struct nodei_line *line)
+void toolsi_line_fini(struct toolsi_line *line)
 {
     base_buf_fini(&line->text);
     base_buf_fini(&line->scratch);
@@ -25,19 +25,19 @@ void nodei_line_fini(struct nodei_line *line)
 
 /* Text. */
 
-static void put(struct nodei_line *line, struct base_slice text)
+static void put(struct toolsi_line *line, struct base_slice text)
 {
     if (line->json.rc == BASE_OK)
         line->json.rc = base_buf_put_slice(&line->text, text);
 }
 
-static void put_str(struct nodei_line *line, const char *text)
+static void put_str(struct toolsi_line *line, const char *text)
 {
     put(line, base_slice_str(text));
 }
 
 /* Writes what precedes a member's value: the separator, the name and `behind`. */
-static void put_name(struct nodei_line *line, const char *name, const char *behind)
+static void put_name(struct toolsi_line *line, const char *name, const char *behind)
 {
     uint64_t level = UINT64_C(1) << line->depth;
     if (!line->bare) {
@@ -52,7 +52,7 @@ static void put_name(struct nodei_line *line, const char *name, const char *behi
     line->labelled = line->bare = false;
 }
 
-static void enter(struct nodei_line *line, bool is_list, bool is_path)
+static void enter(struct toolsi_line *line, bool is_list, bool is_path)
 {
     BASE_ASSERT(line->depth < 60);
     uint64_t level = UINT64_C(1) << ++line->depth;
@@ -71,7 +71,7 @@ static bool is_printable(struct base_slice text)
 
 /* Lines. */
 
-void nodei_line_begin(struct nodei_line *line, const char *type)
+void toolsi_line_begin(struct toolsi_line *line, const char *type)
 {
     base_buf_reset(&line->text);
     base_json_writer_init(&line->json, &line->text);
@@ -81,13 +81,13 @@ void nodei_line_begin(struct nodei_line *line, const char *type)
     line->has_member = 1;
     if (line->is_json) {
         base_json_open_object(&line->json);
-        nodei_line_str(line, "type", type);
+        toolsi_line_str(line, "type", type);
     } else {
         put_str(line, type);
     }
 }
 
-int nodei_line_end(struct nodei_line *line, struct base_err *err)
+int toolsi_line_end(struct toolsi_line *line, struct base_err *err)
 {
     int rc = line->json.rc;
     if (line->is_json) {
@@ -102,7 +102,7 @@ int nodei_line_end(struct nodei_line *line, struct base_err *err)
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "print: %s", base_err_words(rc));
 }
 
-void nodei_line_open(struct nodei_line *line, const char *name)
+void toolsi_line_open(struct toolsi_line *line, const char *name)
 {
     if (line->is_json) {
         if (name)
@@ -114,7 +114,7 @@ void nodei_line_open(struct nodei_line *line, const char *name)
     enter(line, false, false);
 }
 
-void nodei_line_close(struct nodei_line *line)
+void toolsi_line_close(struct toolsi_line *line)
 {
     if (line->is_json) {
         base_json_close_object(&line->json);
@@ -125,7 +125,7 @@ void nodei_line_close(struct nodei_line *line)
         put_str(line, ")");
 }
 
-void nodei_line_open_list(struct nodei_line *line, const char *name)
+void toolsi_line_open_list(struct toolsi_line *line, const char *name)
 {
     if (line->is_json) {
         if (name)
@@ -140,7 +140,7 @@ void nodei_line_open_list(struct nodei_line *line, const char *name)
     enter(line, true, is_path);
 }
 
-void nodei_line_close_list(struct nodei_line *line)
+void toolsi_line_close_list(struct toolsi_line *line)
 {
     if (line->is_json) {
         base_json_close_array(&line->json);
@@ -153,7 +153,7 @@ void nodei_line_close_list(struct nodei_line *line)
 /* Members. */
 
 /* Adds a scalar that is spelled the same in text and in JSON. */
-static void put_member(struct nodei_line *line, const char *name, const char *text)
+static void put_member(struct toolsi_line *line, const char *name, const char *text)
 {
     if (line->is_json) {
         if (name)
@@ -165,26 +165,26 @@ static void put_member(struct nodei_line *line, const char *name, const char *te
     }
 }
 
-void nodei_line_u64(struct nodei_line *line, const char *name, uint64_t value)
+void toolsi_line_u64(struct toolsi_line *line, const char *name, uint64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu64, value);
     put_member(line, name, text);
 }
 
-void nodei_line_i64(struct nodei_line *line, const char *name, int64_t value)
+void toolsi_line_i64(struct toolsi_line *line, const char *name, int64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRId64, value);
     put_member(line, name, text);
 }
 
-void nodei_line_flag(struct nodei_line *line, const char *name)
+void toolsi_line_flag(struct toolsi_line *line, const char *name)
 {
     put_member(line, name, "true");
 }
 
-void nodei_line_text(struct nodei_line *line, const char *name, struct base_slice text)
+void toolsi_line_text(struct toolsi_line *line, const char *name, struct base_slice text)
 {
     if (line->is_json) {
         if (name)
@@ -194,31 +194,31 @@ void nodei_line_text(struct nodei_line *line, const char *name, struct base_slic
         put_name(line, name, "=");
         put(line, text);
     } else {
-        nodei_line_hex(line, name, text);
+        toolsi_line_hex(line, name, text);
     }
 }
 
-void nodei_line_str(struct nodei_line *line, const char *name, const char *text)
+void toolsi_line_str(struct toolsi_line *line, const char *name, const char *text)
 {
-    nodei_line_text(line, name, base_slice_str(text));
+    toolsi_line_text(line, name, base_slice_str(text));
 }
 
-void nodei_line_uuid(struct nodei_line *line, const char *name, struct base_uuid id)
+void toolsi_line_uuid(struct toolsi_line *line, const char *name, struct base_uuid id)
 {
     char text[37];
     base_uuid_print(id, text);
-    nodei_line_str(line, name, text);
+    toolsi_line_str(line, name, text);
 }
 
-void nodei_line_label(struct nodei_line *line, const char *name, struct base_slice text)
+void toolsi_line_label(struct toolsi_line *line, const char *name, struct base_slice text)
 {
-    nodei_line_text(line, line->is_json ? name : NULL, text);
+    toolsi_line_text(line, line->is_json ? name : NULL, text);
     line->labelled = !line->is_json;
 }
 
 /* Adds a time in ISO 8601 format, without a fraction if `us` is negative. A time that is out of
  * range, as in a corrupt file, is printed as a number of seconds. */
-static void put_time(struct nodei_line *line, const char *name, int64_t s, int us)
+static void put_time(struct toolsi_line *line, const char *name, int64_t s, int us)
 {
     char text[64], fraction[16] = "";
     time_t t = (time_t)s;
@@ -230,21 +230,21 @@ static void put_time(struct nodei_line *line, const char *name, int64_t s, int u
                  tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, fraction);
     else
         snprintf(text, sizeof text, "%" PRId64 "%s s", s, fraction);
-    nodei_line_str(line, name, text);
+    toolsi_line_str(line, name, text);
 }
 
-void nodei_line_time_us(struct nodei_line *line, const char *name, int64_t us)
+void toolsi_line_time_us(struct toolsi_line *line, const char *name, int64_t us)
 {
     int64_t s = us / 1000000 - (us % 1000000 < 0);
     put_time(line, name, s, (int)(us - s * 1000000));
 }
 
-void nodei_line_time_s(struct nodei_line *line, const char *name, int64_t s)
+void toolsi_line_time_s(struct toolsi_line *line, const char *name, int64_t s)
 {
     put_time(line, name, s, -1);
 }
 
-void nodei_line_hex(struct nodei_line *line, const char *name, struct base_slice bytes)
+void toolsi_line_hex(struct toolsi_line *line, const char *name, struct base_slice bytes)
 {
     static const char digits[] = "0123456789abcdef";
     base_buf_reset(&line->scratch);
@@ -261,7 +261,7 @@ void nodei_line_hex(struct nodei_line *line, const char *name, struct base_slice
         *at++ = (uint8_t)digits[bytes.data[i] & 15];
     }
     line->scratch.len = 2 * bytes.len + 2;
-    nodei_line_text(line, name, base_buf_view(&line->scratch));
+    toolsi_line_text(line, name, base_buf_view(&line->scratch));
 }
 
 /* Appends the value as a quoted CQL literal by formatting it as a one-element tuple. The caller
@@ -279,8 +279,8 @@ static int put_literal(const struct base_type *type, struct base_slice value, st
     return rc;
 }
 
-void nodei_line_value(struct nodei_line *line, const char *name, const struct base_type *type,
-                      struct base_slice value)
+void toolsi_line_value(struct toolsi_line *line, const char *name, const struct base_type *type,
+                       struct base_slice value)
 {
     bool is_text = type && (type->kind == BASE_TYPE_TEXT || type->kind == BASE_TYPE_ASCII ||
                             type->kind == BASE_TYPE_BLOB);
@@ -290,7 +290,7 @@ void nodei_line_value(struct nodei_line *line, const char *name, const struct ba
     }
     base_buf_reset(&line->scratch);
     if (type && value.len == 0 && !is_text) {
-        nodei_line_str(line, name, line->is_json ? "" : "''");
+        toolsi_line_str(line, name, line->is_json ? "" : "''");
     } else if (type && line->is_json &&
                base_value_to_json(type, value, &line->scratch, NULL) == BASE_OK) {
         if (name)
@@ -301,6 +301,6 @@ void nodei_line_value(struct nodei_line *line, const char *name, const struct ba
         put_name(line, name, "=");
         put(line, base_slice(line->scratch.data + 1, line->scratch.len - 2));
     } else {
-        nodei_line_hex(line, name, value);
+        toolsi_line_hex(line, name, value);
     }
 }

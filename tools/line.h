@@ -3,8 +3,8 @@
  *   row partition(key=['s1'] token=-42) clustering=[3] cells=[celsius=43, note='x']
  *   {"type": "row", "partition": {"key": ["s1"], "token": -42}, …}
  *
- * Errors are sticky, as in base_json_writer, and nodei_line_end() returns them. Pass NULL as `name`
- * to add an element to a list. */
+ * Errors are sticky, as in base_json_writer, and toolsi_line_end() returns them. Pass NULL as
+ * `name` to add an element to a list. */
 #ifndef TOOLS_LINE_H
 #define TOOLS_LINE_H
 
@@ -12,13 +12,13 @@
 
 struct base_type;
 
-struct nodei_printer {
+struct toolsi_printer {
     int (*print)(void *ctx, struct base_slice text);
     void *ctx;
 };
 
-struct nodei_line {
-    const struct nodei_printer *printer;
+struct toolsi_line {
+    const struct toolsi_printer *printer;
     bool is_json;
     struct base_json_writer json; /* its rc also holds errors in text mode */
     struct base_buf text, scratch;
@@ -29,34 +29,34 @@ struct nodei_line {
     bool bare;     /* omit the next member's name and the separator before it */
 };
 
-void nodei_line_init(struct nodei_line *line, const struct nodei_printer *printer, bool is_json);
-void nodei_line_fini(struct nodei_line *line);
+void toolsi_line_init(struct toolsi_line *line, const struct toolsi_printer *printer, bool is_json);
+void toolsi_line_fini(struct toolsi_line *line);
 
 /* Starts a line of the given type, discarding any unfinished one. */
-void nodei_line_begin(struct nodei_line *line, const char *type);
+void toolsi_line_begin(struct toolsi_line *line, const char *type);
 /* Prints the line. Returns LIMIT, NOMEM or the printer's error on failure, and sets `err`. */
-BASE_MUST int nodei_line_end(struct nodei_line *line, struct base_err *err);
+BASE_MUST int toolsi_line_end(struct toolsi_line *line, struct base_err *err);
 
-void nodei_line_open(struct nodei_line *line, const char *name); /* opens a nested object */
-void nodei_line_close(struct nodei_line *line);
-void nodei_line_open_list(struct nodei_line *line, const char *name);
-void nodei_line_close_list(struct nodei_line *line);
+void toolsi_line_open(struct toolsi_line *line, const char *name); /* opens a nested object */
+void toolsi_line_close(struct toolsi_line *line);
+void toolsi_line_open_list(struct toolsi_line *line, const char *name);
+void toolsi_line_close_list(struct toolsi_line *line);
 
-void nodei_line_u64(struct nodei_line *line, const char *name, uint64_t value);
-void nodei_line_i64(struct nodei_line *line, const char *name, int64_t value);
-void nodei_line_flag(struct nodei_line *line, const char *name); /* adds the value true */
-void nodei_line_text(struct nodei_line *line, const char *name, struct base_slice text);
-void nodei_line_str(struct nodei_line *line, const char *name, const char *text);
-void nodei_line_uuid(struct nodei_line *line, const char *name, struct base_uuid id);
-void nodei_line_time_us(struct nodei_line *line, const char *name, int64_t us);
-void nodei_line_time_s(struct nodei_line *line, const char *name, int64_t s);
-void nodei_line_hex(struct nodei_line *line, const char *name, struct base_slice bytes);
+void toolsi_line_u64(struct toolsi_line *line, const char *name, uint64_t value);
+void toolsi_line_i64(struct toolsi_line *line, const char *name, int64_t value);
+void toolsi_line_flag(struct toolsi_line *line, const char *name); /* adds the value true */
+void toolsi_line_text(struct toolsi_line *line, const char *name, struct base_slice text);
+void toolsi_line_str(struct toolsi_line *line, const char *name, const char *text);
+void toolsi_line_uuid(struct toolsi_line *line, const char *name, struct base_uuid id);
+void toolsi_line_time_us(struct toolsi_line *line, const char *name, int64_t us);
+void toolsi_line_time_s(struct toolsi_line *line, const char *name, int64_t s);
+void toolsi_line_hex(struct toolsi_line *line, const char *name, struct base_slice bytes);
 /* Adds a serialized value, as a CQL literal in text mode and in the format of toJson() in JSON
  * mode. Falls back to hex ("0x…") if `type` is NULL or the value does not decode. */
-void nodei_line_value(struct nodei_line *line, const char *name, const struct base_type *type,
-                      struct base_slice value);
+void toolsi_line_value(struct toolsi_line *line, const char *name, const struct base_type *type,
+                       struct base_slice value);
 /* Adds the first member of an object as its label, such as a cell's "name". Text mode prints only
  * `text` and attaches the path and value that follow to it, as in tags['a']=1. */
-void nodei_line_label(struct nodei_line *line, const char *name, struct base_slice text);
+void toolsi_line_label(struct toolsi_line *line, const char *name, struct base_slice text);
 
 #endif

@@ -9,84 +9,84 @@
 #include "base/type/key.h"
 #include "replication/replication.h"
 
-void nodei_rows_init(struct nodei_rows *r, const struct base_schema *schema,
-                     const struct nodei_printer *printer, bool is_json)
+void toolsi_rows_init(struct toolsi_rows *r, const struct base_schema *schema,
+                      const struct toolsi_printer *printer, bool is_json)
 {
-    *r = (struct nodei_rows){.schema = schema};
-    nodei_line_init(&r->line, printer, is_json);
+    *r = (struct toolsi_rows){.schema = schema};
+    toolsi_line_init(&r->line, printer, is_json);
     base_buf_init(&r->scratch, (size_t)1 << 30);
 }
 
-void nodei_rows_fini(struct nodei_rows *r)
+void toolsi_rows_fini(struct toolsi_rows *r)
 {
-    nodei_line_fini(&r->line);
+    toolsi_line_fini(&r->line);
     base_buf_fini(&r->scratch);
 }
 
-void nodei_rows_table(struct nodei_rows *r, struct base_uuid id)
+void toolsi_rows_table(struct toolsi_rows *r, struct base_uuid id)
 {
     r->table_id = id;
     r->table = r->schema ? base_schema_table_by_id(r->schema, id) : NULL;
 }
 
-static void put_deletion(struct nodei_rows *r, const char *name, struct base_deletion deletion)
+static void put_deletion(struct toolsi_rows *r, const char *name, struct base_deletion deletion)
 {
     if (base_deletion_is_none(deletion))
         return;
-    nodei_line_open(&r->line, name);
-    nodei_line_time_us(&r->line, "marked_deleted", deletion.ts);
-    nodei_line_time_s(&r->line, "local_delete_time", deletion.local_s);
-    nodei_line_close(&r->line);
+    toolsi_line_open(&r->line, name);
+    toolsi_line_time_us(&r->line, "marked_deleted", deletion.ts);
+    toolsi_line_time_s(&r->line, "local_delete_time", deletion.local_s);
+    toolsi_line_close(&r->line);
 }
 
 /* Keys. */
 
-void nodei_rows_put_table(struct nodei_rows *r, struct base_uuid id)
+void toolsi_rows_put_table(struct toolsi_rows *r, struct base_uuid id)
 {
     const struct base_table *table = r->schema ? base_schema_table_by_id(r->schema, id) : NULL;
     char name[2 * BASE_NAME_LEN_MAX + 2];
     if (table) {
         snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                  BASE_SLICE_ARG(table->name));
-        nodei_line_str(&r->line, "table", name);
+        toolsi_line_str(&r->line, "table", name);
     } else if (base_uuid_equal(id, repl_hints_table_id)) {
-        nodei_line_str(&r->line, "table", "system.hints");
+        toolsi_line_str(&r->line, "table", "system.hints");
     } else if (base_uuid_equal(id, repl_batches_table_id)) {
-        nodei_line_str(&r->line, "table", "system.batches");
+        toolsi_line_str(&r->line, "table", "system.batches");
     } else {
-        nodei_line_uuid(&r->line, "table", id);
+        toolsi_line_uuid(&r->line, "table", id);
     }
 }
 
-void nodei_rows_put_key(struct nodei_rows *r, struct base_slice pkey)
+void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey)
 {
     struct base_slice *values = NULL;
     size_t n = r->table ? r->table->partition_key_count : 0;
-    nodei_line_open_list(&r->line, "key");
+    toolsi_line_open_list(&r->line, "key");
     base_buf_reset(&r->scratch);
     bool known = n && (values = calloc(n, sizeof *values)) &&
                  base_pkey_decode(pkey, &r->scratch, NULL) == BASE_OK &&
                  base_pk_split(base_buf_view(&r->scratch), values, n, NULL) == BASE_OK;
     for (size_t i = 0; known && i < n; i++)
-        nodei_line_value(&r->line, NULL, r->table->columns[i].type, values[i]);
+        toolsi_line_value(&r->line, NULL, r->table->columns[i].type, values[i]);
     if (!known)
-        nodei_line_hex(&r->line, NULL, pkey);
+        toolsi_line_hex(&r->line, NULL, pkey);
     free(values);
-    nodei_line_close_list(&r->line);
+    toolsi_line_close_list(&r->line);
     if (pkey.len >= 8)
-        nodei_line_i64(&r->line, "token", base_token_get(pkey.data));
+        toolsi_line_i64(&r->line, "token", base_token_get(pkey.data));
 }
 
-void nodei_rows_put_clustering(struct nodei_rows *r, struct base_slice ckey,
-                               struct base_slice originals)
+void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,
+                                struct base_slice originals)
 {
     struct base_reader in = base_reader(ckey), own = base_reader(originals);
     uint8_t position = 0;
     if (!r->table) {
-        nodei_line_hex(&r->line, "clustering", ckey);
+        toolsi_line_hex(&r->line, "clustering", ckey);
         return;
     }
-    nodei_line_open_list(&r->line, "clustering");
+    toolsi_line_open_list(&r->line, "clustering");
     for (size_t i = 0; i < r->table->clustering_count; i++) {
         const struct base_column *column = &r->table->columns[r->table->partition_key_count + i];
         struct base_slice original;
@@ -94,16 +94,16 @@ void nodei_rows_put_clustering(struct nodei_rows *r, struct base_slice ckey,
         base_buf_reset(&r->scratch);
         if (base_ckey_get(column->type, column->descending, &in, &r->scratch, &empty, &position,
                           NULL) != BASE_OK) {
-            nodei_line_hex(&r->line, NULL, ckey);
+            toolsi_line_hex(&r->line, NULL, ckey);
             break;
         }
         if (position)
             break;
         bool has_original = originals.len && base_get_bytes(&own, &original);
-        nodei_line_value(&r->line, NULL, column->type,
-                         has_original ? original : base_buf_view(&r->scratch));
+        toolsi_line_value(&r->line, NULL, column->type,
+                          has_original ? original : base_buf_view(&r->scratch));
     }
-    nodei_line_close_list(&r->line);
+    toolsi_line_close_list(&r->line);
 }
 
 static const char *position_name(struct base_slice ckey)
@@ -120,119 +120,120 @@ static const char *position_name(struct base_slice ckey)
 
 /* Cells. */
 
-static const struct base_type *name_column(struct nodei_rows *r, uint32_t id)
+static const struct base_type *name_column(struct toolsi_rows *r, uint32_t id)
 {
     const struct base_column *column = r->table ? base_table_column_by_id(r->table, id) : NULL;
     if (column) {
-        nodei_line_label(&r->line, "name", column->name);
+        toolsi_line_label(&r->line, "name", column->name);
         return column->type;
     }
     for (size_t i = 0; r->table && i < r->table->dropped_count; i++)
         if (r->table->dropped[i].id == id) {
-            nodei_line_label(&r->line, "name", r->table->dropped[i].name);
+            toolsi_line_label(&r->line, "name", r->table->dropped[i].name);
             if (r->line.is_json)
-                nodei_line_flag(&r->line, "dropped");
+                toolsi_line_flag(&r->line, "dropped");
             return r->table->dropped[i].type;
         }
     char text[32];
     int len =
         snprintf(text, sizeof text, r->line.is_json ? "column %u" : "column_%u", (unsigned)id);
-    nodei_line_label(&r->line, "name", base_slice(text, (size_t)len));
+    toolsi_line_label(&r->line, "name", base_slice(text, (size_t)len));
     return NULL;
 }
 
 /* Adds the cell's path. Returns the type of the cell's value, or NULL if it is unknown. */
-static const struct base_type *put_path(struct nodei_rows *r, const struct base_type *type,
+static const struct base_type *put_path(struct toolsi_rows *r, const struct base_type *type,
                                         const struct base_cell *cell)
 {
     struct base_slice element;
     uint16_t field;
     const struct base_type *value_type = NULL;
-    nodei_line_open_list(&r->line, "path");
+    toolsi_line_open_list(&r->line, "path");
     base_buf_reset(&r->scratch);
     if (type && type->kind == BASE_TYPE_UDT && base_path_get_field(cell->path, &field) &&
         field < type->param_count) {
-        nodei_line_text(&r->line, NULL, type->field_names[field]);
+        toolsi_line_text(&r->line, NULL, type->field_names[field]);
         value_type = type->params[field];
     } else if (type &&
                (type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP ||
                 type->kind == BASE_TYPE_LIST) &&
                base_path_get(type, cell, &r->scratch, &element, NULL) == BASE_OK) {
-        nodei_line_value(&r->line, NULL,
-                         type->kind == BASE_TYPE_LIST ? base_type_scalar(BASE_TYPE_TIMEUUID)
-                                                      : type->params[0],
-                         element);
+        toolsi_line_value(&r->line, NULL,
+                          type->kind == BASE_TYPE_LIST ? base_type_scalar(BASE_TYPE_TIMEUUID)
+                                                       : type->params[0],
+                          element);
         value_type = type->kind == BASE_TYPE_SET   ? base_type_scalar(BASE_TYPE_TEXT)
                      : type->kind == BASE_TYPE_MAP ? type->params[1]
                                                    : type->params[0];
     } else {
-        nodei_line_hex(&r->line, NULL, cell->path);
+        toolsi_line_hex(&r->line, NULL, cell->path);
     }
-    nodei_line_close_list(&r->line);
+    toolsi_line_close_list(&r->line);
     return value_type;
 }
 
-static void put_expiry(struct nodei_rows *r, int32_t ttl, int64_t expires_s)
+static void put_expiry(struct toolsi_rows *r, int32_t ttl, int64_t expires_s)
 {
-    nodei_line_i64(&r->line, "ttl", ttl);
-    nodei_line_time_s(&r->line, "expires_at", expires_s);
+    toolsi_line_i64(&r->line, "ttl", ttl);
+    toolsi_line_time_s(&r->line, "expires_at", expires_s);
 }
 
-static void put_cell(struct nodei_rows *r, const struct base_row *row, const struct base_cell *cell)
+static void put_cell(struct toolsi_rows *r, const struct base_row *row,
+                     const struct base_cell *cell)
 {
-    nodei_line_open(&r->line, NULL);
+    toolsi_line_open(&r->line, NULL);
     const struct base_type *type = name_column(r, cell->column);
     if (cell->flags & BASE_CELL_COMPLEX_DELETION) {
         put_deletion(r, "deletion_info", (struct base_deletion){cell->ts, cell->local_s});
-        nodei_line_close(&r->line);
+        toolsi_line_close(&r->line);
         return;
     }
     if (cell->path.len)
         type = put_path(r, type, cell);
     if (cell->flags & BASE_CELL_DEAD) {
-        nodei_line_open(&r->line, "deletion_info");
-        nodei_line_time_s(&r->line, "local_delete_time", cell->local_s);
-        nodei_line_close(&r->line);
+        toolsi_line_open(&r->line, "deletion_info");
+        toolsi_line_time_s(&r->line, "local_delete_time", cell->local_s);
+        toolsi_line_close(&r->line);
     } else {
-        nodei_line_value(&r->line, "value", cell->flags & BASE_CELL_COUNTER ? NULL : type,
-                         cell->value);
+        toolsi_line_value(&r->line, "value", cell->flags & BASE_CELL_COUNTER ? NULL : type,
+                          cell->value);
     }
     /* Text mode omits a timestamp that equals the row's, which is printed before the cells. */
     if (r->line.is_json || cell->ts != base_row_liveness_ts(row))
-        nodei_line_time_us(&r->line, "tstamp", cell->ts);
+        toolsi_line_time_us(&r->line, "tstamp", cell->ts);
     if (cell->flags & BASE_CELL_EXPIRING)
         put_expiry(r, cell->ttl, cell->local_s);
-    nodei_line_close(&r->line);
+    toolsi_line_close(&r->line);
 }
 
-static int put_cells(struct nodei_rows *r, const struct base_row *row, struct base_err *err)
+static int put_cells(struct toolsi_rows *r, const struct base_row *row, struct base_err *err)
 {
     struct base_cells cells = base_cells_begin(row);
     struct base_cell cell;
     int more;
-    nodei_line_open_list(&r->line, "cells");
+    toolsi_line_open_list(&r->line, "cells");
     while ((more = base_cells_next(&cells, &cell)) > 0)
         put_cell(r, row, &cell);
-    nodei_line_close_list(&r->line);
+    toolsi_line_close_list(&r->line);
     return more == 0 ? BASE_OK : base_err_set(err, BASE_E_CORRUPT, "a row's cells are damaged");
 }
 
 /* Lines. */
 
-static void begin_line(struct nodei_rows *r, const char *type)
+static void begin_line(struct toolsi_rows *r, const char *type)
 {
-    nodei_line_begin(&r->line, type);
+    toolsi_line_begin(&r->line, type);
     if (r->names_table)
-        nodei_rows_put_table(r, r->table_id);
-    nodei_line_open(&r->line, "partition");
-    nodei_rows_put_key(r, r->partition.pkey);
+        toolsi_rows_put_table(r, r->table_id);
+    toolsi_line_open(&r->line, "partition");
+    toolsi_rows_put_key(r, r->partition.pkey);
     put_deletion(r, "deletion_info", r->partition.deletion);
-    nodei_line_close(&r->line);
+    toolsi_line_close(&r->line);
 }
 
 /* Prints a row of the hints or batchlog table, then the mutations that its value holds
  * (docs/formats/messages.md). */
-static int print_deferred_mutations(struct nodei_rows *r, const struct base_row *row, bool is_hint,
+static int print_deferred_mutations(struct toolsi_rows *r, const struct base_row *row, bool is_hint,
                                     struct base_err *err)
 {
     struct base_cells cells = base_cells_begin(row);
@@ -243,32 +244,32 @@ static int print_deferred_mutations(struct nodei_rows *r, const struct base_row 
         return base_err_set(err, BASE_E_CORRUPT, "a row's cells are damaged");
     if (cell.flags & BASE_CELL_DEAD) {
         begin_line(r, "row");
-        return nodei_line_end(&r->line, err);
+        return toolsi_line_end(&r->line, err);
     }
     struct base_reader in = base_reader(cell.value);
     struct base_slice pkey = r->partition.pkey;
     if (!base_get_u64le(&in, &created) || !base_get_varint(&in, &count))
         return base_err_set(err, BASE_E_CORRUPT, "what is kept is damaged");
     base_buf_init(&id, BASE_PKEY_LEN_MAX);
-    nodei_line_begin(&r->line, is_hint ? "hint" : "batch");
+    toolsi_line_begin(&r->line, is_hint ? "hint" : "batch");
     if (base_pkey_decode(pkey, &id, NULL) == BASE_OK && id.len == 16) {
         struct base_uuid uuid;
         memcpy(uuid.b, id.data, sizeof uuid.b);
-        nodei_line_uuid(&r->line, is_hint ? "for" : "id", uuid);
+        toolsi_line_uuid(&r->line, is_hint ? "for" : "id", uuid);
     } else {
-        nodei_line_hex(&r->line, "key", pkey);
+        toolsi_line_hex(&r->line, "key", pkey);
     }
     base_buf_fini(&id);
-    nodei_line_time_us(&r->line, "created", (int64_t)created);
-    nodei_line_u64(&r->line, "mutations", count);
+    toolsi_line_time_us(&r->line, "created", (int64_t)created);
+    toolsi_line_u64(&r->line, "mutations", count);
     if (cell.flags & BASE_CELL_EXPIRING)
         put_expiry(r, cell.ttl, cell.local_s);
-    int rc = nodei_line_end(&r->line, err);
+    int rc = toolsi_line_end(&r->line, err);
     /* Save the table and partition. The copy shares the buffers with `r`. */
-    struct nodei_rows outer = *r;
+    struct toolsi_rows outer = *r;
     r->is_kept = true;
     if (rc == BASE_OK)
-        rc = nodei_rows_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
+        rc = toolsi_rows_mutations(r, base_slice(in.p, base_reader_left(&in)), err);
     r->is_kept = false;
     r->table = outer.table;
     r->table_id = outer.table_id;
@@ -278,7 +279,7 @@ static int print_deferred_mutations(struct nodei_rows *r, const struct base_row 
 }
 
 /* Prints a row. An empty `ckey` denotes the static row. */
-static int print_row(struct nodei_rows *r, struct base_slice ckey, struct base_slice encoded,
+static int print_row(struct toolsi_rows *r, struct base_slice ckey, struct base_slice encoded,
                      struct base_err *err)
 {
     struct base_row row;
@@ -289,48 +290,48 @@ static int print_row(struct nodei_rows *r, struct base_slice ckey, struct base_s
         return print_deferred_mutations(r, &row, is_hint, err);
     begin_line(r, ckey.len ? "row" : "static_block");
     if (ckey.len)
-        nodei_rows_put_clustering(r, ckey, row.originals);
+        toolsi_rows_put_clustering(r, ckey, row.originals);
     if (row.flags & BASE_ROW_LIVENESS) {
-        nodei_line_open(&r->line, "liveness_info");
-        nodei_line_time_us(&r->line, "tstamp", row.row_ts);
+        toolsi_line_open(&r->line, "liveness_info");
+        toolsi_line_time_us(&r->line, "tstamp", row.row_ts);
         if (row.flags & BASE_ROW_LIVENESS_TTL)
             put_expiry(r, row.ttl, row.expires_s);
-        nodei_line_close(&r->line);
+        toolsi_line_close(&r->line);
     }
     put_deletion(r, "deletion_info", row.deletion);
     int rc = put_cells(r, &row, err);
-    return rc == BASE_OK ? nodei_line_end(&r->line, err) : rc;
+    return rc == BASE_OK ? toolsi_line_end(&r->line, err) : rc;
 }
 
-int nodei_rows_partition(struct nodei_rows *r, const struct base_partition *partition,
-                         struct base_err *err)
+int toolsi_rows_partition(struct toolsi_rows *r, const struct base_partition *partition,
+                          struct base_err *err)
 {
     int rc = BASE_OK;
     r->partition = *partition;
     if (!base_deletion_is_none(partition->deletion)) {
         begin_line(r, "partition");
-        rc = nodei_line_end(&r->line, err);
+        rc = toolsi_line_end(&r->line, err);
     }
     if (rc == BASE_OK && partition->static_row.len)
         rc = print_row(r, (struct base_slice){0}, partition->static_row, err);
     return rc;
 }
 
-int nodei_rows_item(struct nodei_rows *r, const struct base_item *item, struct base_err *err)
+int toolsi_rows_item(struct toolsi_rows *r, const struct base_item *item, struct base_err *err)
 {
     if (item->kind == BASE_ITEM_ROW)
         return print_row(r, item->ckey, item->row, err);
     begin_line(r, "range_tombstone_bound");
-    nodei_rows_put_clustering(r, item->ckey, (struct base_slice){0});
-    nodei_line_str(&r->line, "position", position_name(item->ckey));
+    toolsi_rows_put_clustering(r, item->ckey, (struct base_slice){0});
+    toolsi_line_str(&r->line, "position", position_name(item->ckey));
     put_deletion(r, "deletion_before", item->before);
     put_deletion(r, "deletion_after", item->after);
-    return nodei_line_end(&r->line, err);
+    return toolsi_line_end(&r->line, err);
 }
 
 /* Mutations. */
 
-static int print_range(struct nodei_rows *r, const struct base_range_deletion *range,
+static int print_range(struct toolsi_rows *r, const struct base_range_deletion *range,
                        struct base_err *err)
 {
     struct base_item lo = {.kind = BASE_ITEM_MARKER,
@@ -341,16 +342,16 @@ static int print_range(struct nodei_rows *r, const struct base_range_deletion *r
                            .ckey = range->hi,
                            .before = range->deletion,
                            .after = BASE_DELETION_NONE};
-    int rc = nodei_rows_item(r, &lo, err);
-    return rc == BASE_OK ? nodei_rows_item(r, &hi, err) : rc;
+    int rc = toolsi_rows_item(r, &lo, err);
+    return rc == BASE_OK ? toolsi_rows_item(r, &hi, err) : rc;
 }
 
-static int print_mutation(struct nodei_rows *r, struct base_mutation *m, struct base_err *err)
+static int print_mutation(struct toolsi_rows *r, struct base_mutation *m, struct base_err *err)
 {
     struct base_partition partition = {m->pkey, m->deletion, m->static_row};
-    nodei_rows_table(r, m->table_id);
+    toolsi_rows_table(r, m->table_id);
     r->names_table = true;
-    int rc = nodei_rows_partition(r, &partition, err);
+    int rc = toolsi_rows_partition(r, &partition, err);
     for (uint64_t i = 0; i < m->range_count && rc == BASE_OK; i++) {
         struct base_range_deletion range;
         rc = base_mutation_range(&m->ranges, &range)
@@ -360,14 +361,14 @@ static int print_mutation(struct nodei_rows *r, struct base_mutation *m, struct 
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_item row = {.kind = BASE_ITEM_ROW};
         rc = base_mutation_row(&m->rows, &row.ckey, &row.row)
-                 ? nodei_rows_item(r, &row, err)
+                 ? toolsi_rows_item(r, &row, err)
                  : base_err_set(err, BASE_E_CORRUPT, "a mutation's rows are damaged");
     }
     r->names_table = false;
     return rc;
 }
 
-int nodei_rows_mutations(struct nodei_rows *r, struct base_slice mutations, struct base_err *err)
+int toolsi_rows_mutations(struct toolsi_rows *r, struct base_slice mutations, struct base_err *err)
 {
     struct base_reader in = base_reader(mutations);
     struct base_mutation m;

@@ -13,9 +13,9 @@
 struct base_schema;
 struct base_table;
 
-struct nodei_rows {
+struct toolsi_rows {
     const struct base_schema *schema; /* NULL if unknown */
-    struct nodei_line line;
+    struct toolsi_line line;
     struct base_buf scratch;
     struct base_uuid table_id;
     const struct base_table *table; /* NULL if unknown */
@@ -24,29 +24,29 @@ struct nodei_rows {
     bool is_kept; /* inside a hint or a batchlog entry */
 };
 
-void nodei_rows_init(struct nodei_rows *r, const struct base_schema *schema,
-                     const struct nodei_printer *printer, bool is_json);
-void nodei_rows_fini(struct nodei_rows *r);
+void toolsi_rows_init(struct toolsi_rows *r, const struct base_schema *schema,
+                      const struct toolsi_printer *printer, bool is_json);
+void toolsi_rows_fini(struct toolsi_rows *r);
 
 /* Sets the table to which the following partitions belong. */
-void nodei_rows_table(struct nodei_rows *r, struct base_uuid id);
+void toolsi_rows_table(struct toolsi_rows *r, struct base_uuid id);
 /* Starts a partition and prints its tombstone and static row, if it has them. The partition's bytes
  * are borrowed until the next partition starts. */
-BASE_MUST int nodei_rows_partition(struct nodei_rows *r, const struct base_partition *partition,
-                                   struct base_err *err);
+BASE_MUST int toolsi_rows_partition(struct toolsi_rows *r, const struct base_partition *partition,
+                                    struct base_err *err);
 /* Prints a row or a range tombstone bound of the current partition. */
-BASE_MUST int nodei_rows_item(struct nodei_rows *r, const struct base_item *item,
-                              struct base_err *err);
+BASE_MUST int toolsi_rows_item(struct toolsi_rows *r, const struct base_item *item,
+                               struct base_err *err);
 /* Prints a sequence of encoded mutations (docs/formats/mutation.md), with their table names. */
-BASE_MUST int nodei_rows_mutations(struct nodei_rows *r, struct base_slice mutations,
-                                   struct base_err *err);
+BASE_MUST int toolsi_rows_mutations(struct toolsi_rows *r, struct base_slice mutations,
+                                    struct base_err *err);
 
 /* These three add members to the current line: a table's name (or its id if unknown), a partition
  * key, and clustering values. A bound may have fewer values than the table has clustering
  * columns. */
-void nodei_rows_put_table(struct nodei_rows *r, struct base_uuid id);
-void nodei_rows_put_key(struct nodei_rows *r, struct base_slice pkey);
-void nodei_rows_put_clustering(struct nodei_rows *r, struct base_slice ckey,
-                               struct base_slice originals);
+void toolsi_rows_put_table(struct toolsi_rows *r, struct base_uuid id);
+void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey);
+void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,
+                                struct base_slice originals);
 
 #endif

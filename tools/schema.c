@@ -10,25 +10,25 @@
 #include "node/os/os.h"
 #include "tools/tools_private.h"
 
-bool nodei_is_directory(const char *path)
+bool toolsi_is_directory(const char *path)
 {
     struct stat st;
     return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-bool nodei_is_socket(const char *path)
+bool toolsi_is_socket(const char *path)
 {
     struct stat st;
     return lstat(path, &st) == 0 && S_ISSOCK(st.st_mode);
 }
 
-int nodei_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
+int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
 {
     struct stat st;
     const char *name;
     int parent;
     const bool is_directory = stat(path, &st) == 0 && S_ISDIR(st.st_mode);
-    if (strlen(path) >= NODEI_PATH_LEN_MAX || (is_directory && !nodei_is_directory(path)) ||
+    if (strlen(path) >= NODEI_PATH_LEN_MAX || (is_directory && !toolsi_is_directory(path)) ||
         nodei_open_parent(path, &parent, &name, NULL) != BASE_OK)
         return nodei_resolve_path(path, is_directory, out, err);
     close(parent);
@@ -50,12 +50,12 @@ static struct base_schema *load(const char *file)
     return schema;
 }
 
-struct base_schema *nodei_schema_near(const char *path)
+struct base_schema *toolsi_schema_near(const char *path)
 {
     /* `path` may be in the data directory itself, in its store/ or catalog/, or in store/sst/. */
     static const char *const ups[] = {"", "/..", "/../.."};
     const char *slash = strrchr(path, '/');
-    int len = nodei_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
+    int len = toolsi_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
     for (size_t i = 0; i < BASE_COUNT(ups); i++) {
         char file[NODEI_PATH_LEN_MAX];
         struct stat st;

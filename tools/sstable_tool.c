@@ -18,7 +18,7 @@
 
 struct tool {
     struct base_schema *schema; /* NULL if unknown */
-    struct nodei_printer printer;
+    struct toolsi_printer printer;
     bool json;
     size_t file_count, damaged_count;
     struct base_err *err;
@@ -120,10 +120,10 @@ static int run_on(struct tool *tool, const char *argument, file_fn fn)
     if (stat(argument, &st) != 0)
         return base_err_set(tool->err, BASE_E_NOTFOUND, "there is no file or directory %s",
                             argument);
-    int rc = nodei_resolve_argument(argument, path, tool->err);
+    int rc = toolsi_resolve_argument(argument, path, tool->err);
     if (rc != BASE_OK)
         return rc;
-    tool->schema = nodei_schema_near(path);
+    tool->schema = toolsi_schema_near(path);
     if (!S_ISDIR(st.st_mode))
         return one_file(tool, path, fn);
     for (size_t i = 0; i < BASE_COUNT(inner); i++) {
@@ -143,22 +143,22 @@ static int run_on(struct tool *tool, const char *argument, file_fn fn)
 
 /* Metadata. */
 
-static void member_json(struct base_json_writer *json, const struct nodei_statistic *m)
+static void member_json(struct base_json_writer *json, const struct toolsi_statistic *m)
 {
     base_json_key(json, m->key);
-    if (m->kind == NODEI_U64)
+    if (m->kind == TOOLSI_U64)
         base_json_u64(json, m->u64);
-    else if (m->kind == NODEI_I64)
+    else if (m->kind == TOOLSI_I64)
         base_json_i64(json, m->i64);
     else
         base_json_str(json, m->text);
 }
 
-static int member_text(struct base_buf *out, const struct nodei_statistic *m)
+static int member_text(struct base_buf *out, const struct toolsi_statistic *m)
 {
-    if (m->kind == NODEI_U64)
+    if (m->kind == TOOLSI_U64)
         return base_buf_printf(out, "%s: %" PRIu64 "\n", m->label, m->u64);
-    if (m->kind == NODEI_I64)
+    if (m->kind == TOOLSI_I64)
         return base_buf_printf(out, "%s: %" PRId64 "\n", m->label, m->i64);
     return base_buf_printf(out, "%s: %s\n", m->label, m->text);
 }
@@ -166,7 +166,7 @@ static int member_text(struct base_buf *out, const struct nodei_statistic *m)
 static int metadata_file(struct tool *tool, const char *path)
 {
     struct lsm_sstable_info info;
-    struct nodei_statistic members[NODEI_STATISTICS_MAX];
+    struct toolsi_statistic members[TOOLSI_STATISTICS_MAX];
     char ids[3][37];
     struct base_buf out;
     struct base_json_writer json;
@@ -176,7 +176,7 @@ static int metadata_file(struct tool *tool, const char *path)
         return rc;
     lsm_sstable_get_info(sst, &info);
     lsm_sstable_close(sst);
-    size_t n = nodei_sstable_statistics(&info, ids, members);
+    size_t n = toolsi_sstable_statistics(&info, ids, members);
     base_buf_init(&out, OUTPUT_SIZE_MAX);
     if (tool->json) {
         base_json_writer_init(&json, &out);
@@ -258,13 +258,13 @@ static int verify_file(struct tool *tool, const char *path)
 
 static int dump_file(struct tool *tool, const char *path)
 {
-    int rc = nodei_sstable_dump(path, tool->schema, &tool->printer, tool->err);
+    int rc = toolsi_sstable_dump(path, tool->schema, &tool->printer, tool->err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(tool->err, rc, "%s", path);
 }
 
-int node_sstable_command(const char *command, const char *path, bool json,
-                         int (*print_fn)(void *, struct base_slice), void *ctx,
-                         struct base_err *err)
+int tools_sstable_command(const char *command, const char *path, bool json,
+                          int (*print_fn)(void *, struct base_slice), void *ctx,
+                          struct base_err *err)
 {
     static const struct {
         const char *name;

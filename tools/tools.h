@@ -8,16 +8,16 @@
 
 /* Runs the SSTable command "dump" (one JSON object per row and marker), "metadata" or "verify", and
  * passes its output to `print`. `path` is a data directory or an .sst file. */
-BASE_MUST int node_sstable_command(const char *command, const char *path, bool json,
-                                   int (*print)(void *ctx, struct base_slice text), void *ctx,
-                                   struct base_err *err);
+BASE_MUST int tools_sstable_command(const char *command, const char *path, bool json,
+                                    int (*print)(void *ctx, struct base_slice text), void *ctx,
+                                    struct base_err *err);
 
 /* Prints any file of a data directory as readable lines or, if `json` is set, as one JSON object
  * per line. For a directory it prints one line per file. It may be used while a node is running. If
  * it finds corruption, it reports that in the output, prints what is readable and returns
  * CORRUPT. */
-BASE_MUST int node_inspect(const char *path, bool json,
-                           int (*print)(void *ctx, struct base_slice text), void *ctx,
-                           struct base_err *err);
+BASE_MUST int tools_inspect(const char *path, bool json,
+                            int (*print)(void *ctx, struct base_slice text), void *ctx,
+                            struct base_err *err);
 
 #endif

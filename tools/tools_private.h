@@ -9,55 +9,56 @@ struct base_schema;
 struct lsm_sstable_info;
 
 /* State of `ringlet inspect`. */
-struct nodei_inspect {
-    struct nodei_rows rows; /* all output goes through rows.line */
+struct toolsi_inspect {
+    struct toolsi_rows rows; /* all output goes through rows.line */
     const char *path;
     size_t damage_count;
     struct base_err *err;
 };
 /* Prints a DAMAGED line and counts it. Inspection continues, and the command fails at the end.
  * `where` may be NULL. */
-BASE_MUST int nodei_inspect_report_corruption(struct nodei_inspect *in, const char *where,
-                                              const char *what);
-/* If `rc` is CORRUPT or VERSION, reports in->err with nodei_inspect_report_corruption() and clears
+BASE_MUST int toolsi_inspect_report_corruption(struct toolsi_inspect *in, const char *where,
+                                               const char *what);
+/* If `rc` is CORRUPT or VERSION, reports in->err with toolsi_inspect_report_corruption() and clears
  * it, so that inspection can continue. Returns any other `rc` unchanged. */
-BASE_MUST int nodei_inspect_report_if_corrupt(struct nodei_inspect *in, int rc, const char *where);
+BASE_MUST int toolsi_inspect_report_if_corrupt(struct toolsi_inspect *in, int rc,
+                                               const char *where);
 
 /* Prints the commit log segment or manifest at in->path. */
-BASE_MUST int nodei_inspect_records(struct nodei_inspect *in);
+BASE_MUST int toolsi_inspect_records(struct toolsi_inspect *in);
 /* Prints the SSTable or index file at in->path. */
-BASE_MUST int nodei_inspect_sstable(struct nodei_inspect *in);
+BASE_MUST int toolsi_inspect_sstable(struct toolsi_inspect *in);
 /* Prints the catalog file at in->path. */
-BASE_MUST int nodei_inspect_catalog(struct nodei_inspect *in);
+BASE_MUST int toolsi_inspect_catalog(struct toolsi_inspect *in);
 
 /* Prints an SSTable as one JSON object per line, covering partition tombstones, static rows, rows
  * and range tombstone bounds. Stops with an error at the first corruption. `schema` may be NULL. */
-BASE_MUST int nodei_sstable_dump(const char *path, const struct base_schema *schema,
-                                 const struct nodei_printer *printer, struct base_err *err);
+BASE_MUST int toolsi_sstable_dump(const char *path, const struct base_schema *schema,
+                                  const struct toolsi_printer *printer, struct base_err *err);
 
 /* One statistic of an SSTable. All commands that print statistics share this representation. */
-struct nodei_statistic {
+struct toolsi_statistic {
     const char *key, *label;
-    enum { NODEI_U64, NODEI_I64, NODEI_TEXT } kind;
+    enum { TOOLSI_U64, TOOLSI_I64, TOOLSI_TEXT } kind;
     uint64_t u64;
     int64_t i64;
     const char *text; /* borrowed from the SSTable info or from `ids` */
 };
-enum { NODEI_STATISTICS_MAX = 40 };
+enum { TOOLSI_STATISTICS_MAX = 40 };
 /* Fills `out` with the statistics in `info` and returns their number. `ids` receives the text of
  * the UUIDs, to which `out` points. */
-size_t nodei_sstable_statistics(const struct lsm_sstable_info *info, char ids[3][37],
-                                struct nodei_statistic out[NODEI_STATISTICS_MAX]);
+size_t toolsi_sstable_statistics(const struct lsm_sstable_info *info, char ids[3][37],
+                                 struct toolsi_statistic out[TOOLSI_STATISTICS_MAX]);
 
 /* Resolves the symbolic links among the directories in a path from the command line, because the
  * file system port follows none. A path without any keeps its spelling. */
-BASE_MUST int nodei_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX],
-                                     struct base_err *err);
+BASE_MUST int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX],
+                                      struct base_err *err);
 /* These two return false for a symbolic link. */
-bool nodei_is_directory(const char *path);
-bool nodei_is_socket(const char *path);
+bool toolsi_is_directory(const char *path);
+bool toolsi_is_socket(const char *path);
 /* Loads the schema of the data directory that is or contains `path`, even while a node runs there.
  * The caller releases it. Returns NULL if no schema can be read; the tools then print raw bytes. */
-struct base_schema *nodei_schema_near(const char *path);
+struct base_schema *toolsi_schema_near(const char *path);
 
 #endif

@@ -50,8 +50,9 @@ struct node_config {
     const struct node_location *location;
     struct node_credentials credentials;
     /* The services that the node runs besides its own if it is a cluster member, as a static,
-     * NULL-terminated list. Programs pass server_services (server/server.h). With NULL a member serves only its peers. A node that is already open
-     * in this process keeps the services that it was opened with. */
+     * NULL-terminated list. Programs pass server_services (server/server.h). With NULL a member
+     * serves only its peers. A node that is already open in this process keeps the services that it
+     * was opened with. */
     const struct nodei_service *const *services;
 };
 

@@ -55,7 +55,7 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
                         int fds[2], struct base_err *err)
 {
     struct nodei_handshake handshake = {.magic = NODEI_HANDSHAKE_MAGIC,
-                                        .version = NODEI_SHARE_VERSION,
+                                        .version = NODEI_IPC_VERSION,
                                         .attach_mode = attach_mode,
                                         .text_len = (uint32_t)node->options_given.len};
     struct iovec out[2] = {{&handshake, sizeof handshake},
@@ -135,7 +135,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     char path[NODEI_PATH_LEN_MAX];
     int entry;
     *out = -1;
-    snprintf(path, sizeof path, "%s/" NODEI_SHARE_SOCKET, node->dir);
+    snprintf(path, sizeof path, "%s/" NODEI_IPC_SOCKET, node->dir);
     int rc = nodei_open_socket(path, &entry, err);
     if (rc != BASE_OK) /* the next owner replaces the entry, whatever it is */
         return base_err_wrap(err, rc == BASE_E_UNAUTHORIZED ? rc : BASE_E_UNAVAILABLE,
@@ -149,7 +149,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
         rc = base_err_set(err, errno == EACCES ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
                           "nobody answers at %s: %s", path, strerror(errno));
     else if (getsockopt(*out, SOL_SOCKET, SO_PEERCRED, &server, &len) == 0 &&
-             !nodei_share_admits(node, server.uid, geteuid()))
+             !nodei_ipc_admits(node, server.uid, geteuid()))
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,
                           "the process that owns %s runs as user %ld and does not serve this user",
                           node->dir, (long)server.uid);
@@ -171,11 +171,11 @@ static int open_conn(struct node *node, struct conn **out, struct base_err *err)
     if (!conn)
         return base_err_no_memory(err, "a line to the owner");
     if (atomic_load(&node->attachment->pool.count) >=
-        NODEI_SHARE_CONNECTIONS_MAX) { /* the owner would reject it */
+        NODEI_IPC_CONNECTIONS_MAX) { /* the owner would reject it */
         free(conn);
         return base_err_set(err, BASE_E_LIMIT,
                             "this process asks the directory's owner %u things at once already",
-                            NODEI_SHARE_CONNECTIONS_MAX);
+                            NODEI_IPC_CONNECTIONS_MAX);
     }
     conn->owner = atomic_load(&node->attachment->owner);
     int rc = connect_owner(node, &socket, err);
@@ -476,12 +476,12 @@ int nodei_attach(struct node *node, struct base_err *err)
         return rc;
     release_conn(node->attachment, conn);
     nodei_detach_from_files(node);
-    return nodei_share_become_client(node);
+    return nodei_ipc_become_client(node);
 }
 
 int nodei_attach_to_files(struct node *node, struct base_err *err)
 {
-    if (nodei_share_become_client(node) != BASE_OK)
+    if (nodei_ipc_become_client(node) != BASE_OK)
         return base_err_no_memory(err, "attach");
     atomic_fetch_add(&node->attachment->owner, 1);
     atomic_store(&node->reads_files, true);
@@ -502,7 +502,7 @@ int nodei_attach_schema(struct node *node, struct base_err *err)
     return known ? BASE_OK : read_schema(node, err);
 }
 
-int nodei_share_request_takeover(struct node *node, struct base_err *err)
+int nodei_ipc_request_takeover(struct node *node, struct base_err *err)
 {
     int socket, fds[2] = {-1, -1};
     int rc = connect_owner(node, &socket, err);
@@ -516,7 +516,7 @@ int nodei_share_request_takeover(struct node *node, struct base_err *err)
     return rc;
 }
 
-int nodei_share_become_client(struct node *node)
+int nodei_ipc_become_client(struct node *node)
 {
     if (!node->attachment)
         node->attachment = attachment_new();
@@ -527,7 +527,7 @@ int nodei_share_become_client(struct node *node)
     return BASE_OK;
 }
 
-void nodei_share_fork(struct node *node, enum nodei_fork_phase phase)
+void nodei_ipc_fork(struct node *node, enum nodei_fork_phase phase)
 {
     struct nodei_attachment *a = node->attachment;
     nodei_sharing_fork(node, phase);
@@ -540,7 +540,7 @@ void nodei_share_fork(struct node *node, enum nodei_fork_phase phase)
     for (struct nodei_pooled *one = a ? a->pool.all : NULL; one; one = one->older)
         close(BASE_CONTAINER(one, struct conn, pooled)->channel.socket);
     node->attachment = NULL;
-    if (nodei_share_become_client(node) != BASE_OK)
+    if (nodei_ipc_become_client(node) != BASE_OK)
         node->backend = &nodei_backend_attached; /* its requests then fail with NOMEM */
 }
 
@@ -762,11 +762,11 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     p->consistency = consistency;
     p->command = (struct base_command){
         .cmd = *cmd,
-        .limits = {.rows_max = !filtered && !here && cmd->row_limit < NODEI_SHARE_PAGE_ROWS
+        .limits = {.rows_max = !filtered && !here && cmd->row_limit < NODEI_IPC_PAGE_ROWS
                                    ? cmd->row_limit
-                                   : NODEI_SHARE_PAGE_ROWS,
+                                   : NODEI_IPC_PAGE_ROWS,
                    .partition_rows_max = here || filtered ? UINT64_MAX : cmd->partition_row_limit,
-                   .bytes_max = NODEI_SHARE_PAGE_BYTES,
+                   .bytes_max = NODEI_IPC_PAGE_BYTES,
                    .count_static_only = base_page_counts_static_only(cmd)},
         .by_index = filtered && !here,
         .index = cmd->filters,

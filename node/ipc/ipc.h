@@ -10,16 +10,16 @@ struct nodei_backend;
 
 /* Creates the owner's struct nodei_shared_state in memory that other processes can map. Call it
  * before the node's timestamps are opened. */
-BASE_MUST int nodei_share_prepare(struct node *node, struct base_err *err);
+BASE_MUST int nodei_ipc_prepare(struct node *node, struct base_err *err);
 /* Creates the owner's socket and listener thread. Clients that connect wait until
- * nodei_share_start_accepting(), which cannot fail. */
-BASE_MUST int nodei_share_open(struct node *node, struct base_err *err);
+ * nodei_ipc_start_accepting(), which cannot fail. */
+BASE_MUST int nodei_ipc_open(struct node *node, struct base_err *err);
 /* Starts accepting clients. Call it once the rest of the node is open and in use by this process's
  * sessions. */
-void nodei_share_start_accepting(struct node *node);
+void nodei_ipc_start_accepting(struct node *node);
 /* Disconnects all clients, waits for their threads and stops listening. Call it before closing any
  * other part of the node. */
-void nodei_share_close(struct node *node);
+void nodei_ipc_close(struct node *node);
 
 /* Attaches this process to the directory's owner as a client. Returns UNAVAILABLE if no owner is
  * listening (yet, or any longer), and UNAUTHORIZED if the owner does not accept this user. Returns
@@ -39,13 +39,13 @@ void nodei_detach(struct node *node);
 extern const struct nodei_backend nodei_backend_attached;
 /* Asks the owner to release the directory, which it does shortly after this returns. Returns BUSY
  * with the reason if it cannot. Other errors are as for nodei_attach(). */
-BASE_MUST int nodei_share_request_takeover(struct node *node, struct base_err *err);
+BASE_MUST int nodei_ipc_request_takeover(struct node *node, struct base_err *err);
 /* Switches the node to the client backend, so that its sessions send requests to whichever process
  * owns the directory next. An owner calls this when it releases the directory. Returns NOMEM on
  * failure. */
-BASE_MUST int nodei_share_become_client(struct node *node);
+BASE_MUST int nodei_ipc_become_client(struct node *node);
 
 /* Handles one phase of fork(). The lists that the child will traverse are locked during the fork.
  * The child then closes its copies of the sockets and becomes a client of the owner. */
-void nodei_share_fork(struct node *node, enum nodei_fork_phase phase);
+void nodei_ipc_fork(struct node *node, enum nodei_fork_phase phase);
 #endif

@@ -8,12 +8,12 @@
 #include "node/ipc/ipc.h"
 #include "node/session/backend.h"
 
-#define NODEI_SHARE_VERSION 1 /* covers the handshake, requests and responses */
-#define NODEI_SHARE_SOCKET "socket"
-#define NODEI_SHARE_CONNECTIONS_MAX 200u /* connections per client process */
+#define NODEI_IPC_VERSION 1 /* covers the handshake, requests and responses */
+#define NODEI_IPC_SOCKET "socket"
+#define NODEI_IPC_CONNECTIONS_MAX 200u /* connections per client process */
 /* Page limits: about as much as a scan consumes while the owner produces the next page. */
-#define NODEI_SHARE_PAGE_ROWS 4000u
-#define NODEI_SHARE_PAGE_BYTES ((uint64_t)128 << 10)
+#define NODEI_IPC_PAGE_ROWS 4000u
+#define NODEI_IPC_PAGE_BYTES ((uint64_t)128 << 10)
 
 /* The first byte of a request. A response consists of a BASE_E_* code (one byte), an error message
  * (varint length, bytes) unless the code is OK, and a body. The comments below give the format as
@@ -88,7 +88,7 @@ BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct nod
                                      struct base_buf *answer, struct base_err *err);
 
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
-bool nodei_share_admits(const struct node *node, uid_t server, uid_t client);
+bool nodei_ipc_admits(const struct node *node, uid_t server, uid_t client);
 
 /* Sends a request to the owner and waits for the complete response. *body points into `answer`. If
  * the owner exits while it has the request, resends it to the next owner when `again` is set, and
@@ -111,7 +111,7 @@ BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
                                              int consistency, struct nodei_availability *out,
                                              struct base_err *err);
 
-/* Performs the owner's part of nodei_share_fork(). (owner.c) */
+/* Performs the owner's part of nodei_ipc_fork(). (owner.c) */
 void nodei_sharing_fork(struct node *node, enum nodei_fork_phase phase);
 
 #endif

@@ -74,7 +74,7 @@ static int failed(struct base_err *err, const char *what)
 
 /* Shared state. */
 
-int nodei_share_prepare(struct node *node, struct base_err *err)
+int nodei_ipc_prepare(struct node *node, struct base_err *err)
 {
     if (node->temporary || node->shared_state != &node->own_shared_state)
         return BASE_OK; /* nothing to share, or already mapped before a takeover */
@@ -167,12 +167,11 @@ static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode
     if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||
         !read_all(v->socket, text, handshake.text_len))
         return base_err_set(err, BASE_E_CORRUPT, "the greeting is none");
-    if (handshake.version != NODEI_SHARE_VERSION)
+    if (handshake.version != NODEI_IPC_VERSION)
         return base_err_set(err, BASE_E_VERSION,
                             "process %ld, which owns the directory, has another version of the "
                             "library (%s; shares by version %u, not %u): use one version",
-                            (long)getpid(), PACKAGE_VERSION, NODEI_SHARE_VERSION,
-                            handshake.version);
+                            (long)getpid(), PACKAGE_VERSION, NODEI_IPC_VERSION, handshake.version);
     *attach_mode = (enum nodei_attach_mode)handshake.attach_mode;
     if (*attach_mode == NODEI_ATTACH_TAKE_OVER)
         return check_can_release(v->sharing->node, err);
@@ -184,7 +183,7 @@ static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode
 static bool send_handshake(int socket, int rc, const struct base_err *err, const int fds[2])
 {
     struct nodei_handshake handshake = {.magic = NODEI_HANDSHAKE_MAGIC,
-                                        .version = NODEI_SHARE_VERSION,
+                                        .version = NODEI_IPC_VERSION,
                                         .rc = (uint32_t)rc,
                                         .text_len = rc ? (uint32_t)strlen(base_err_text(err)) : 0};
     struct iovec parts[2] = {{&handshake, sizeof handshake},
@@ -313,7 +312,7 @@ static void *run_client_thread(void *ctx)
 
 /* Accepting and disconnecting clients. */
 
-bool nodei_share_admits(const struct node *node, uid_t server, uid_t client)
+bool nodei_ipc_admits(const struct node *node, uid_t server, uid_t client)
 {
     struct stat dir;
     return client == server || client == 0 || (stat(node->dir, &dir) == 0 && client == dir.st_uid);
@@ -324,13 +323,13 @@ static int check_client_limits(const struct nodei_sharing *sharing, pid_t pid, s
     unsigned own = 0;
     for (const struct client_conn *v = sharing->clients; v; v = v->next)
         own += v->pid == pid;
-    if (own < NODEI_SHARE_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
+    if (own < NODEI_IPC_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT,
                         "the directory's owner, process %ld, serves %u connections, %u of them of "
                         "process %ld: at most %u, of one process %u",
                         (long)getpid(), sharing->count, own, (long)pid, CLIENTS_MAX,
-                        NODEI_SHARE_CONNECTIONS_MAX);
+                        NODEI_IPC_CONNECTIONS_MAX);
 }
 
 /* Accepts a connection and adds it to the list. Returns NULL on failure or for an unauthorized
@@ -350,7 +349,7 @@ static struct client_conn *accept_client(struct nodei_sharing *sharing, int *ref
     }
     struct client_conn *v = calloc(1, sizeof *v);
     if (!v || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &len) != 0 ||
-        !nodei_share_admits(sharing->node, geteuid(), who.uid)) {
+        !nodei_ipc_admits(sharing->node, geteuid(), who.uid)) {
         close(socket);
         free(v);
         return NULL;
@@ -462,16 +461,15 @@ static int make_listener(struct nodei_sharing *sharing, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     /* The directory's own path may not fit into the 107 bytes of an address. */
-    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_SHARE_SOCKET,
-             dir);
-    (void)unlinkat(dir, NODEI_SHARE_SOCKET, 0);
+    snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" NODEI_IPC_SOCKET, dir);
+    (void)unlinkat(dir, NODEI_IPC_SOCKET, 0);
     sharing->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (sharing->listener < 0 ||
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
-        rc = failed(err, "listen on " NODEI_SHARE_SOCKET);
+        rc = failed(err, "listen on " NODEI_IPC_SOCKET);
     else
-        nodei_share_socket_with_owner(dir, NODEI_SHARE_SOCKET);
+        nodei_ipc_socket_with_owner(dir, NODEI_IPC_SOCKET);
     close(dir);
     return rc;
 }
@@ -532,13 +530,13 @@ static int sharing_new(struct node *node, struct nodei_sharing **out, struct bas
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "share the directory");
 }
 
-int nodei_share_open(struct node *node, struct base_err *err)
+int nodei_ipc_open(struct node *node, struct base_err *err)
 {
     struct nodei_sharing *older = node->sharing, *sharing;
     if (node->temporary)
         return BASE_OK;
     if (older && !pthread_equal(older->thread, pthread_self())) {
-        nodei_share_close(node);
+        nodei_ipc_close(node);
         older = NULL;
     }
     int rc = sharing_new(node, &sharing, err);
@@ -549,7 +547,7 @@ int nodei_share_open(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-void nodei_share_start_accepting(struct node *node)
+void nodei_ipc_start_accepting(struct node *node)
 {
     if (node->sharing) {
         int rc = watch(node->sharing, EPOLL_CTL_MOD, &node->sharing->listener, EPOLLIN);
@@ -557,7 +555,7 @@ void nodei_share_start_accepting(struct node *node)
     }
 }
 
-void nodei_share_close(struct node *node)
+void nodei_ipc_close(struct node *node)
 {
     for (struct nodei_sharing *sharing; (sharing = node->sharing) != NULL;) {
         struct nodei_sharing *older = sharing->older;

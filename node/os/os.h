@@ -131,6 +131,6 @@ int nodei_create_file(int dir_fd, const char *name, int flags);
 BASE_MUST int nodei_create_directory(const char *path, const struct stat *owner, mode_t mode,
                                      struct base_err *err);
 /* Lets the directory's owner connect to a socket that another user has bound in the directory. */
-void nodei_share_socket_with_owner(int dir_fd, const char *name);
+void nodei_ipc_socket_with_owner(int dir_fd, const char *name);
 
 #endif

@@ -98,7 +98,7 @@ int nodei_create_directory(const char *path, const struct stat *owner, mode_t mo
     return rc;
 }
 
-void nodei_share_socket_with_owner(int dir_fd, const char *name)
+void nodei_ipc_socket_with_owner(int dir_fd, const char *name)
 {
     struct stat dir;
     if (fstat(dir_fd, &dir) != 0 || dir.st_uid == geteuid())

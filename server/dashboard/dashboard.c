@@ -1,6 +1,6 @@
 /* Serves the dashboard's static files: GET / and the resources that the page loads. The page gets
- * its data from /api/v1/ like any other client (server/http/api.c), so this file has no knowledge of
- * the cluster.
+ * its data from /api/v1/ like any other client (server/http/api.c), so this file has no knowledge
+ * of the cluster.
  *
  * Invariant: the files are the same for every client, so they need no authentication. The
  * Content-Security-Policy allows scripts and styles only from this node, allows requests only to
@@ -17,7 +17,7 @@ static bool handle(struct nodei_cluster *cluster, struct net_http_request *reque
     (void)cluster;
     if (!base_slice_equal(net_http_method(request), BASE_SLICE_LIT("GET")))
         return false;
-    for (const struct net_http_file *file = nodei_dashboard_files; file->path; file++) {
+    for (const struct net_http_file *file = serveri_dashboard_files; file->path; file++) {
         if (base_slice_equal(path, base_slice_str(file->path))) {
             net_http_respond_file(request, file, policy);
             return true;
@@ -26,4 +26,4 @@ static bool handle(struct nodei_cluster *cluster, struct net_http_request *reque
     return false;
 }
 
-const struct nodei_service nodei_dashboard_service = {.handle = handle};
+const struct nodei_service serveri_dashboard_service = {.handle = handle};

@@ -5,10 +5,10 @@
 #include "net/net.h"
 #include "node/cluster/service.h"
 
-/* The page's files, which the build generates from server/dashboard/page/. An entry with a NULL path
- * ends the array. */
-extern const struct net_http_file nodei_dashboard_files[];
+/* The page's files, which the build generates from server/dashboard/page/. An entry with a NULL
+ * path ends the array. */
+extern const struct net_http_file serveri_dashboard_files[];
 
-extern const struct nodei_service nodei_dashboard_service;
+extern const struct nodei_service serveri_dashboard_service;
 
 #endif

@@ -39,9 +39,9 @@ enum language { NO_LANGUAGE, CQL, SQL };
 /* A nodetool command or statement request, from its arrival until its response is sent. */
 struct command {
     struct net_task answer;
-    struct nodei_api *api;
+    struct serveri_api *api;
     struct net_http_request *request;
-    struct nodei_sender asker;
+    struct serveri_sender asker;
     char name[64];
     enum language language;
     char args_text[4096];
@@ -54,11 +54,11 @@ struct command {
     struct command *next;
 };
 
-struct nodei_api {
+struct serveri_api {
     struct node *node;
     struct net_loop *loop;
-    struct nodei_logins *logins;
-    struct nodei_forwards *forwards;
+    struct serveri_logins *logins;
+    struct serveri_forwards *forwards;
     pthread_t workers[WORKERS_MAX];
     pthread_mutex_t lock;         /* protects the fields below */
     size_t worker_count, waiting; /* started workers; idle workers */
@@ -88,7 +88,7 @@ static int check_rights(const struct command *command, struct base_err *err)
 {
     if (!command->is_post)
         return BASE_OK;
-    int rc = nodei_sender_check(
+    int rc = serveri_sender_check(
         &command->asker, command->language == CQL ? NODEI_RIGHTS_ORDINARY : NODEI_RIGHTS_SUPERUSER,
         err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", command->name);
@@ -99,7 +99,7 @@ static int check_rights(const struct command *command, struct base_err *err)
 static void answer_command(struct net_task *task)
 {
     struct command *command = BASE_CONTAINER(task, struct command, answer);
-    struct nodei_api *api = command->api;
+    struct serveri_api *api = command->api;
     pthread_mutex_lock(&api->lock);
     api->unanswered--;
     pthread_mutex_unlock(&api->lock);
@@ -111,7 +111,7 @@ static void answer_command(struct net_task *task)
 }
 
 /* Dequeues the first command that may run now, or returns NULL. The caller holds the lock. */
-static struct command *take_command(struct nodei_api *api)
+static struct command *take_command(struct serveri_api *api)
 {
     struct command **at = &api->queue, *command;
     while (*at && (*at)->is_long && api->long_running == WORKERS_MAX - 1)
@@ -128,24 +128,24 @@ static struct command *take_command(struct nodei_api *api)
 
 static int execute_command(struct command *command)
 {
-    struct nodei_api *api = command->api;
+    struct serveri_api *api = command->api;
     struct nodei_principal *principal = command->asker.principal;
     int rc = check_rights(command, &command->err);
     if (rc != BASE_OK)
         return rc;
     if (command->language == CQL)
-        return nodei_http_cql(api->node, principal, net_http_body(command->request), &command->json,
-                              &command->err);
+        return serveri_http_cql(api->node, principal, net_http_body(command->request),
+                                &command->json, &command->err);
     if (command->language == SQL)
-        return nodei_http_sql(api->node->cluster, principal, net_http_body(command->request),
-                              &api->stopping, &command->json, &command->err);
+        return serveri_http_sql(api->node->cluster, principal, net_http_body(command->request),
+                                &api->stopping, &command->json, &command->err);
     return node_admin(api->node, command->name, command->args, command->arg_count, &command->json,
                       &command->err);
 }
 
 static void *run_worker(void *ctx)
 {
-    struct nodei_api *api = ctx;
+    struct serveri_api *api = ctx;
     pthread_mutex_lock(&api->lock);
     for (;;) {
         struct command *command;
@@ -167,7 +167,7 @@ static void *run_worker(void *ctx)
     return NULL;
 }
 
-static int start_worker(struct nodei_api *api)
+static int start_worker(struct serveri_api *api)
 {
     int errnum = nodei_thread_start(&api->workers[api->worker_count], "ringlet-api",
                                     WORKER_STACK_SIZE, run_worker, api);
@@ -175,7 +175,7 @@ static int start_worker(struct nodei_api *api)
     return errnum;
 }
 
-static int queue_command(struct nodei_api *api, struct command *command, struct base_err *err)
+static int queue_command(struct serveri_api *api, struct command *command, struct base_err *err)
 {
     int rc = BASE_OK;
     pthread_mutex_lock(&api->lock);
@@ -229,7 +229,7 @@ static int split_args(struct command *command, struct base_slice text, struct ba
 static void dispatch_command(struct nodei_role_wait *wait)
 {
     struct command *command = BASE_CONTAINER(wait, struct command, asker.wait);
-    struct nodei_api *api = command->api;
+    struct serveri_api *api = command->api;
     struct net_http_request *request = command->request;
     struct base_slice args = net_http_param(request, "args");
     struct base_err err = {0};
@@ -242,7 +242,7 @@ static void dispatch_command(struct nodei_role_wait *wait)
     else
         rc = check_rights(command, &err);
     if (rc == BASE_OK && !command->language &&
-        nodei_forward(api->forwards, request, command->name)) {
+        serveri_forward(api->forwards, request, command->name)) {
         free_command(command);
         return;
     }
@@ -258,7 +258,7 @@ static void dispatch_command(struct nodei_role_wait *wait)
     }
 }
 
-static void run_command(struct nodei_api *api, struct net_http_request *request,
+static void run_command(struct serveri_api *api, struct net_http_request *request,
                         struct base_slice name)
 {
     struct base_err err = {0};
@@ -282,21 +282,21 @@ static void run_command(struct nodei_api *api, struct net_http_request *request,
     command->is_post = is_post(request);
     command->is_long = command->language == SQL || nodei_admin_is_long(command->name);
     base_buf_init(&command->json, ANSWER_SIZE_MAX);
-    nodei_logins_identify(api->logins, request, &command->asker, dispatch_command);
+    serveri_logins_identify(api->logins, request, &command->asker, dispatch_command);
 }
 
 /* Handles the routes that need no worker: login, logout, session and commands. Returns false if
  * `name` is none of these. */
-static bool handle_without_worker(struct nodei_api *api, struct net_http_request *request,
+static bool handle_without_worker(struct serveri_api *api, struct net_http_request *request,
                                   struct base_slice name)
 {
     bool post = is_post(request);
     if (post && base_slice_equal(name, BASE_SLICE_LIT("login"))) {
-        nodei_logins_begin(api->logins, request);
+        serveri_logins_begin(api->logins, request);
     } else if (post && base_slice_equal(name, BASE_SLICE_LIT("logout"))) {
-        nodei_logins_end(api->logins, request);
+        serveri_logins_end(api->logins, request);
     } else if (!post && base_slice_equal(name, BASE_SLICE_LIT("session"))) {
-        nodei_logins_describe_session(api->logins, request);
+        serveri_logins_describe_session(api->logins, request);
     } else if (!post && base_slice_equal(name, BASE_SLICE_LIT("commands"))) {
         struct base_buf json;
         struct base_err err = {0};
@@ -315,7 +315,7 @@ static bool handle_without_worker(struct nodei_api *api, struct net_http_request
 /* Handles the health checks. /healthz succeeds if the store accepts writes. /readyz (`ready` is
  * true) succeeds if this node is a member of its cluster, none of its degraded states makes it
  * unready, and its peers have marked it UP. */
-static void answer_health(struct nodei_api *api, struct net_http_request *request, bool ready)
+static void answer_health(struct serveri_api *api, struct net_http_request *request, bool ready)
 {
     struct base_err err = {0};
     struct base_degraded report;
@@ -333,7 +333,7 @@ static void answer_health(struct nodei_api *api, struct net_http_request *reques
         net_http_respond_error(request, &err);
 }
 
-static void handle(struct nodei_api *api, struct net_http_request *request)
+static void handle(struct serveri_api *api, struct net_http_request *request)
 {
     static const char prefix[] = "/api/v1/";
     struct base_slice path = net_http_path(request), method = net_http_method(request);
@@ -348,7 +348,7 @@ static void handle(struct nodei_api *api, struct net_http_request *request)
     } else if (get && base_slice_equal(path, BASE_SLICE_LIT("/readyz"))) {
         answer_health(api, request, true);
     } else if (get && base_slice_equal(path, BASE_SLICE_LIT("/metrics"))) {
-        nodei_http_metrics(api->node, request);
+        serveri_http_metrics(api->node, request);
     } else if (path.len > sizeof prefix - 1 && memcmp(path.data, prefix, sizeof prefix - 1) == 0) {
         struct base_slice name =
             base_slice(path.data + sizeof prefix - 1, path.len - (sizeof prefix - 1));
@@ -364,27 +364,27 @@ static void handle(struct nodei_api *api, struct net_http_request *request)
 
 /* Startup and shutdown. */
 
-static struct nodei_api *get_api(const struct nodei_cluster *cluster)
+static struct serveri_api *get_api(const struct nodei_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &nodei_api_service);
+    return nodei_service_get_state(cluster, &serveri_api_service);
 }
 
 static int open_api(struct nodei_cluster *cluster, struct base_err *err)
 {
-    struct nodei_api *api = calloc(1, sizeof *api);
+    struct serveri_api *api = calloc(1, sizeof *api);
     if (api) {
-        api->logins = nodei_logins_new(cluster);
-        api->forwards = nodei_forwards_new(cluster);
+        api->logins = serveri_logins_new(cluster);
+        api->forwards = serveri_forwards_new(cluster);
     }
     if (!api || !api->logins || !api->forwards) {
         if (api) {
-            nodei_logins_free(api->logins);
-            nodei_forwards_free(api->forwards);
+            serveri_logins_free(api->logins);
+            serveri_forwards_free(api->forwards);
         }
         free(api);
         return base_err_no_memory(err, "HTTP routes");
     }
-    nodei_service_set_state(cluster, &nodei_api_service, api);
+    nodei_service_set_state(cluster, &serveri_api_service, api);
     api->node = cluster->node;
     api->loop = cluster->loop;
     api->queue_end = &api->queue;
@@ -397,10 +397,10 @@ static int open_api(struct nodei_cluster *cluster, struct base_err *err)
  * has not been responded to. Runs on the event loop's thread. A running command may itself be
  * waiting for the loop, so the caller must keep the loop running and poll this function until it
  * returns true, before close_api() joins the workers. */
-static bool stop_api(struct nodei_api *api)
+static bool stop_api(struct serveri_api *api)
 {
-    nodei_logins_stop(api->logins);
-    nodei_forwards_stop(api->forwards);
+    serveri_logins_stop(api->logins);
+    serveri_forwards_stop(api->forwards);
     pthread_mutex_lock(&api->lock);
     api->stopping = true;
     struct command *queue = api->queue;
@@ -422,7 +422,7 @@ static bool stop_api(struct nodei_api *api)
 
 static void close_api(struct nodei_cluster *cluster)
 {
-    struct nodei_api *api = get_api(cluster);
+    struct serveri_api *api = get_api(cluster);
     if (!api)
         return;
     bool idle = stop_api(api);
@@ -431,10 +431,10 @@ static void close_api(struct nodei_cluster *cluster)
         pthread_join(api->workers[i], NULL);
     pthread_mutex_destroy(&api->lock);
     pthread_cond_destroy(&api->changed);
-    nodei_logins_free(api->logins);
-    nodei_forwards_free(api->forwards);
+    serveri_logins_free(api->logins);
+    serveri_forwards_free(api->forwards);
     free(api);
-    nodei_service_set_state(cluster, &nodei_api_service, NULL);
+    nodei_service_set_state(cluster, &serveri_api_service, NULL);
 }
 
 /* Service callbacks. */
@@ -448,9 +448,9 @@ static bool handle_api(struct nodei_cluster *cluster, struct net_http_request *r
 static bool api_is_done(struct nodei_cluster *cluster, bool late)
 {
     (void)late;
-    struct nodei_api *api = get_api(cluster);
+    struct serveri_api *api = get_api(cluster);
     return !api || stop_api(api);
 }
 
-const struct nodei_service nodei_api_service = {
+const struct nodei_service serveri_api_service = {
     .open = open_api, .handle = handle_api, .is_done = api_is_done, .closed = close_api};

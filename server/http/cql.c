@@ -302,8 +302,8 @@ static int run(struct request *r, const struct cql_result **result, struct base_
                                err);
 }
 
-int nodei_http_cql(struct node *node, struct nodei_principal *principal, struct base_slice body,
-                   struct base_buf *json, struct base_err *err)
+int serveri_http_cql(struct node *node, struct nodei_principal *principal, struct base_slice body,
+                     struct base_buf *json, struct base_err *err)
 {
     struct request r = {.client = {.principal = principal},
                         .options = {.consistency = BASE_CL_LOCAL_QUORUM,

@@ -27,14 +27,14 @@ enum { CHANGE_TIMEOUT_MS = 3600 * 1000, READ_TIMEOUT_MS = 10 * 1000 };
 
 struct forward {
     struct net_http_call call;
-    struct nodei_forwards *owner;
+    struct serveri_forwards *owner;
     struct net_http_request *request;
     struct base_buf url;
     char token[NET_CREDENTIAL_LEN_MAX + 1];
     struct forward *next, **prev;
 };
 
-struct nodei_forwards {
+struct serveri_forwards {
     struct nodei_cluster *cluster;
     struct net_http_client *client; /* created on first use */
     struct forward *first;
@@ -100,7 +100,7 @@ static int put_token(struct forward *f, const char *address, struct base_err *er
     return rc;
 }
 
-static int start(struct nodei_forwards *forwards, struct net_http_request *request,
+static int start(struct serveri_forwards *forwards, struct net_http_request *request,
                  const struct ring_member *member, const char *command, struct base_err *err)
 {
     bool post = base_slice_equal(net_http_method(request), BASE_SLICE_LIT("POST"));
@@ -147,7 +147,7 @@ static int start(struct nodei_forwards *forwards, struct net_http_request *reque
 
 /* Sets *member to the ring index of the named member, or to -1 if it is this node. Fails if the
  * member is unknown or down, or if this node is stopping. */
-static int find_member(struct nodei_forwards *forwards, struct base_slice name, int *member,
+static int find_member(struct serveri_forwards *forwards, struct base_slice name, int *member,
                        struct base_err *err)
 {
     struct repl *repl = forwards->cluster->repl;
@@ -180,8 +180,8 @@ static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_ht
                            base_uuid_equal(host_id, cluster->node->identity.host_id));
 }
 
-bool nodei_forward(struct nodei_forwards *forwards, struct net_http_request *request,
-                   const char *command)
+bool serveri_forward(struct serveri_forwards *forwards, struct net_http_request *request,
+                     const char *command)
 {
     struct base_slice name = net_http_param(request, "node");
     struct base_err err = {0};
@@ -208,15 +208,15 @@ bool nodei_forward(struct nodei_forwards *forwards, struct net_http_request *req
 
 /* Startup and shutdown. */
 
-struct nodei_forwards *nodei_forwards_new(struct nodei_cluster *cluster)
+struct serveri_forwards *serveri_forwards_new(struct nodei_cluster *cluster)
 {
-    struct nodei_forwards *forwards = calloc(1, sizeof *forwards);
+    struct serveri_forwards *forwards = calloc(1, sizeof *forwards);
     if (forwards)
         forwards->cluster = cluster;
     return forwards;
 }
 
-void nodei_forwards_stop(struct nodei_forwards *forwards)
+void serveri_forwards_stop(struct serveri_forwards *forwards)
 {
     forwards->stopping = true;
     net_http_client_free(forwards->client); /* no `done` callback runs after this */
@@ -230,7 +230,7 @@ void nodei_forwards_stop(struct nodei_forwards *forwards)
     }
 }
 
-void nodei_forwards_free(struct nodei_forwards *forwards)
+void serveri_forwards_free(struct serveri_forwards *forwards)
 {
     if (!forwards)
         return;

@@ -16,7 +16,7 @@ struct nodei_cluster;
 /* Authentication (login.c). */
 
 /* The sender of a request. If both of the first two fields are zero, the sender is anonymous. */
-struct nodei_sender {
+struct serveri_sender {
     bool has_secret; /* presented the node's token or the cluster secret */
     /* the session's principal; the caller releases this reference */
     struct nodei_principal *principal;
@@ -24,50 +24,52 @@ struct nodei_sender {
 };
 /* Checks rights like nodei_principal_check(), but rejects an anonymous sender with
  * BASE_E_UNAUTHORIZED. Any thread may call it. */
-BASE_MUST int nodei_sender_check(const struct nodei_sender *asker, enum nodei_rights needed,
-                                 struct base_err *err);
+BASE_MUST int serveri_sender_check(const struct serveri_sender *asker, enum nodei_rights needed,
+                                   struct base_err *err);
 
-struct nodei_logins;
+struct serveri_logins;
 /* Returns an empty table of login sessions, or NULL if out of memory. */
-struct nodei_logins *nodei_logins_new(struct nodei_cluster *cluster);
+struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster);
 /* Rejects further logins. Those in progress finish at the latest when replication stops; after
  * that, `logins` may be freed. */
-void nodei_logins_stop(struct nodei_logins *logins);
-void nodei_logins_free(struct nodei_logins *logins);
+void serveri_logins_stop(struct serveri_logins *logins);
+void serveri_logins_free(struct serveri_logins *logins);
 /* Fills the zeroed `asker` from the request's bearer token, and reports an unknown token as a
  * failed login. Calls `done` with `&asker->wait`, now or later, when its rights are current. */
-void nodei_logins_identify(struct nodei_logins *logins, const struct net_http_request *request,
-                           struct nodei_sender *asker, void (*done)(struct nodei_role_wait *wait));
+void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
+                             struct serveri_sender *asker,
+                             void (*done)(struct nodei_role_wait *wait));
 /* Handlers for POST login, POST logout and GET session, in this order. Each sends the response, now
  * or later. */
-void nodei_logins_begin(struct nodei_logins *logins, struct net_http_request *request);
-void nodei_logins_end(struct nodei_logins *logins, struct net_http_request *request);
-void nodei_logins_describe_session(struct nodei_logins *logins, struct net_http_request *request);
+void serveri_logins_begin(struct serveri_logins *logins, struct net_http_request *request);
+void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *request);
+void serveri_logins_describe_session(struct serveri_logins *logins,
+                                     struct net_http_request *request);
 
 /* Forwarding of requests with ?node= to another member (forward.c). */
 
-struct nodei_forwards;
+struct serveri_forwards;
 /* Returns a new forwarder, or NULL if out of memory. */
-struct nodei_forwards *nodei_forwards_new(struct nodei_cluster *cluster);
+struct serveri_forwards *serveri_forwards_new(struct nodei_cluster *cluster);
 /* Fails all pending and future forwarded requests with BASE_E_CLOSED. */
-void nodei_forwards_stop(struct nodei_forwards *forwards);
-void nodei_forwards_free(struct nodei_forwards *forwards); /* no request may be pending */
+void serveri_forwards_stop(struct serveri_forwards *forwards);
+void serveri_forwards_free(struct serveri_forwards *forwards); /* no request may be pending */
 /* Forwards the command to the member that ?node= names and relays its response. Returns false if
  * the command is for this node; otherwise the request has been or will be responded to. The caller
  * must already have checked the sender's rights. */
-bool nodei_forward(struct nodei_forwards *forwards, struct net_http_request *request,
-                   const char *command);
+bool serveri_forward(struct serveri_forwards *forwards, struct net_http_request *request,
+                     const char *command);
 
 /* Handles GET /metrics and sends the response (metrics.c). */
-void nodei_http_metrics(struct node *node, struct net_http_request *request);
+void serveri_http_metrics(struct node *node, struct net_http_request *request);
 
 /* Statement execution. These functions run on an API worker thread and may block. */
 
 /* Handles POST cql (cql.c). Runs the statement with the rights of `principal`, or with all rights
  * if it is NULL, and appends the result to `json`. Returns BASE_E_INVALID for a malformed body,
  * BASE_E_SYNTAX, or the statement's own error. */
-BASE_MUST int nodei_http_cql(struct node *node, struct nodei_principal *principal,
-                             struct base_slice body, struct base_buf *json, struct base_err *err);
+BASE_MUST int serveri_http_cql(struct node *node, struct nodei_principal *principal,
+                               struct base_slice body, struct base_buf *json, struct base_err *err);
 /* Handles POST sql (sql.c). Runs SQL statements for a superuser in a child process and appends the
  * results to `json`. Blocks for up to a minute. The errors are:
  *  - BASE_E_CLOSED if *stopping becomes true;
@@ -76,9 +78,9 @@ BASE_MUST int nodei_http_cql(struct node *node, struct nodei_principal *principa
  *  - BASE_E_NOTFOUND if this process is not `ringlet node`;
  *  - BASE_E_TIMEOUT or BASE_E_LIMIT if the statements exceed the time or result size limit;
  *  - BASE_E_NOMEM or BASE_E_INTERNAL if the child process died. */
-BASE_MUST int nodei_http_sql(const struct nodei_cluster *cluster,
-                             const struct nodei_principal *principal, struct base_slice body,
-                             const atomic_bool *stopping, struct base_buf *json,
-                             struct base_err *err);
+BASE_MUST int serveri_http_sql(const struct nodei_cluster *cluster,
+                               const struct nodei_principal *principal, struct base_slice body,
+                               const atomic_bool *stopping, struct base_buf *json,
+                               struct base_err *err);
 
 #endif

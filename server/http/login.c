@@ -33,7 +33,7 @@ struct session {
     uint64_t began_ns, used_ns;
 };
 
-struct nodei_logins {
+struct serveri_logins {
     struct nodei_cluster *cluster;
     struct session sessions[SESSIONS_MAX];
     struct net_timer sweep; /* ends unused sessions, so that their roles are no longer read */
@@ -43,7 +43,7 @@ struct nodei_logins {
 
 struct login {
     struct nodei_login login;
-    struct nodei_logins *logins;
+    struct serveri_logins *logins;
     struct net_http_request *request;
 };
 
@@ -57,7 +57,7 @@ static void end_session(struct session *session)
 
 /* Ends the session if it has expired or its principal has lost all rights. Returns true if the slot
  * still holds a session. */
-static bool keep_session(const struct nodei_logins *logins, struct session *session)
+static bool keep_session(const struct serveri_logins *logins, struct session *session)
 {
     if (!session->principal)
         return false;
@@ -70,7 +70,7 @@ static bool keep_session(const struct nodei_logins *logins, struct session *sess
 
 static void sweep_sessions(struct net_timer *timer)
 {
-    struct nodei_logins *logins = BASE_CONTAINER(timer, struct nodei_logins, sweep);
+    struct serveri_logins *logins = BASE_CONTAINER(timer, struct serveri_logins, sweep);
     bool any = false;
     for (size_t i = 0; i < SESSIONS_MAX; i++)
         any |= keep_session(logins, &logins->sessions[i]);
@@ -78,7 +78,7 @@ static void sweep_sessions(struct net_timer *timer)
         net_loop_arm(logins->cluster->loop, timer, SWEEP_NS);
 }
 
-static struct session *find_session(struct nodei_logins *logins,
+static struct session *find_session(struct serveri_logins *logins,
                                     const struct net_http_request *request)
 {
     for (size_t i = 0; i < SESSIONS_MAX; i++) {
@@ -91,7 +91,7 @@ static struct session *find_session(struct nodei_logins *logins,
 
 /* Returns the slot for a new session of `role`: a free one if there is one and the role is below
  * its limit, otherwise the role's least recently used session. Returns NULL if there is neither. */
-static struct session *find_slot(struct nodei_logins *logins, const char *role)
+static struct session *find_slot(struct serveri_logins *logins, const char *role)
 {
     struct session *free_slot = NULL, *oldest = NULL;
     size_t count = 0;
@@ -110,7 +110,7 @@ static struct session *find_slot(struct nodei_logins *logins, const char *role)
 
 /* Creates a session with a new token. Returns NULL if the table is full of other roles'
  * sessions. */
-static const struct session *add_session(struct nodei_logins *logins,
+static const struct session *add_session(struct serveri_logins *logins,
                                          struct nodei_principal *principal)
 {
     struct session *place = find_slot(logins, principal->role);
@@ -127,7 +127,7 @@ static const struct session *add_session(struct nodei_logins *logins,
 
 /* Identification of the sender. */
 
-static void report_failure(struct nodei_logins *logins, const struct net_http_request *request,
+static void report_failure(struct serveri_logins *logins, const struct net_http_request *request,
                            enum nodei_login_method method, const char *role, const char *cause)
 {
     char address[64];
@@ -136,9 +136,9 @@ static void report_failure(struct nodei_logins *logins, const struct net_http_re
 }
 
 /* Fills the zeroed `asker`. Returns its session, or NULL if it has none. */
-static struct session *check_token(struct nodei_logins *logins,
+static struct session *check_token(struct serveri_logins *logins,
                                    const struct net_http_request *request,
-                                   struct nodei_sender *asker)
+                                   struct serveri_sender *asker)
 {
     if (!net_http_header(request, "Authorization").data)
         return NULL;
@@ -150,8 +150,9 @@ static struct session *check_token(struct nodei_logins *logins,
     return session;
 }
 
-void nodei_logins_identify(struct nodei_logins *logins, const struct net_http_request *request,
-                           struct nodei_sender *asker, void (*done)(struct nodei_role_wait *wait))
+void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
+                             struct serveri_sender *asker,
+                             void (*done)(struct nodei_role_wait *wait))
 {
     const uint64_t now = net_loop_now(logins->cluster->loop).ns;
     struct session *session = check_token(logins, request, asker);
@@ -166,14 +167,14 @@ void nodei_logins_identify(struct nodei_logins *logins, const struct net_http_re
         nodei_principal_await(asker->principal, now, &asker->wait);
 }
 
-static enum nodei_rights get_rights(const struct nodei_sender *asker)
+static enum nodei_rights get_rights(const struct serveri_sender *asker)
 {
     return asker->has_secret || asker->principal ? nodei_principal_get_rights(asker->principal)
                                                  : NODEI_RIGHTS_NONE;
 }
 
-int nodei_sender_check(const struct nodei_sender *asker, enum nodei_rights needed,
-                       struct base_err *err)
+int serveri_sender_check(const struct serveri_sender *asker, enum nodei_rights needed,
+                         struct base_err *err)
 {
     if (asker->has_secret || asker->principal)
         return nodei_principal_check(asker->principal, needed, err);
@@ -184,8 +185,8 @@ int nodei_sender_check(const struct nodei_sender *asker, enum nodei_rights neede
 
 /* Responses. */
 
-static void respond_with_session(struct nodei_logins *logins, struct net_http_request *request,
-                                 const struct nodei_sender *asker, const char *token)
+static void respond_with_session(struct serveri_logins *logins, struct net_http_request *request,
+                                 const struct serveri_sender *asker, const char *token)
 {
     const enum nodei_rights rights = get_rights(asker);
     struct base_buf json;
@@ -220,8 +221,8 @@ static void respond_with_session(struct nodei_logins *logins, struct net_http_re
 }
 
 struct session_query {
-    struct nodei_sender asker;
-    struct nodei_logins *logins;
+    struct serveri_sender asker;
+    struct serveri_logins *logins;
     struct net_http_request *request;
 };
 
@@ -233,7 +234,8 @@ static void answer_session_query(struct nodei_role_wait *wait)
     free(query);
 }
 
-void nodei_logins_describe_session(struct nodei_logins *logins, struct net_http_request *request)
+void serveri_logins_describe_session(struct serveri_logins *logins,
+                                     struct net_http_request *request)
 {
     struct session_query *query = calloc(1, sizeof *query);
     if (!query) {
@@ -244,12 +246,12 @@ void nodei_logins_describe_session(struct nodei_logins *logins, struct net_http_
     }
     query->logins = logins;
     query->request = request;
-    nodei_logins_identify(logins, request, &query->asker, answer_session_query);
+    serveri_logins_identify(logins, request, &query->asker, answer_session_query);
 }
 
-void nodei_logins_end(struct nodei_logins *logins, struct net_http_request *request)
+void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *request)
 {
-    struct nodei_sender asker = {0};
+    struct serveri_sender asker = {0};
     struct session *session = check_token(logins, request, &asker);
     if (session)
         end_session(session);
@@ -261,7 +263,7 @@ void nodei_logins_end(struct nodei_logins *logins, struct net_http_request *requ
 static void login_done(struct nodei_login *ended)
 {
     struct login *l = BASE_CONTAINER(ended, struct login, login);
-    const struct nodei_sender asker = {.principal = ended->principal};
+    const struct serveri_sender asker = {.principal = ended->principal};
     const struct session *session =
         ended->rc == BASE_OK ? add_session(l->logins, ended->principal) : NULL;
     l->logins->in_flight--;
@@ -305,7 +307,7 @@ static int copy_string_member(struct base_slice body, const char *key, char *out
                               size - 1, key);
 }
 
-void nodei_logins_begin(struct nodei_logins *logins, struct net_http_request *request)
+void serveri_logins_begin(struct serveri_logins *logins, struct net_http_request *request)
 {
     struct base_err err = {0};
     struct base_buf body;
@@ -348,9 +350,9 @@ void nodei_logins_begin(struct nodei_logins *logins, struct net_http_request *re
 
 /* Startup and shutdown. */
 
-struct nodei_logins *nodei_logins_new(struct nodei_cluster *cluster)
+struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster)
 {
-    struct nodei_logins *logins = calloc(1, sizeof *logins);
+    struct serveri_logins *logins = calloc(1, sizeof *logins);
     if (logins) {
         logins->cluster = cluster;
         logins->sweep.fired = sweep_sessions;
@@ -358,13 +360,13 @@ struct nodei_logins *nodei_logins_new(struct nodei_cluster *cluster)
     return logins;
 }
 
-void nodei_logins_stop(struct nodei_logins *logins)
+void serveri_logins_stop(struct serveri_logins *logins)
 {
     logins->stopping = true;
     net_loop_disarm(logins->cluster->loop, &logins->sweep);
 }
 
-void nodei_logins_free(struct nodei_logins *logins)
+void serveri_logins_free(struct serveri_logins *logins)
 {
     if (!logins)
         return;

@@ -138,7 +138,7 @@ static int put_cassandra(void *ctx, const char *ours, const char *labels, double
                            name->theirs, labels, name->factor * value);
 }
 
-void nodei_http_metrics(struct node *node, struct net_http_request *request)
+void serveri_http_metrics(struct node *node, struct net_http_request *request)
 {
     struct exposition e = {.family = ""};
     base_buf_init(&e.text, ANSWER_SIZE_MAX);

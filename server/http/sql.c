@@ -258,9 +258,9 @@ static int put_results(struct base_slice lines, struct base_buf *json, struct ba
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "the answer: %s", base_err_words(rc));
 }
 
-int nodei_http_sql(const struct nodei_cluster *cluster, const struct nodei_principal *principal,
-                   struct base_slice body, const atomic_bool *stopping, struct base_buf *json,
-                   struct base_err *err)
+int serveri_http_sql(const struct nodei_cluster *cluster, const struct nodei_principal *principal,
+                     struct base_slice body, const atomic_bool *stopping, struct base_buf *json,
+                     struct base_err *err)
 {
     struct statements s = {.input = -1, .output = -1, .principal = principal};
     struct base_buf lines;

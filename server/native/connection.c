@@ -21,8 +21,8 @@ enum { KEEP_SIZE = 64 << 10, COMPACT_OVER = 1 << 20, WRITE_SIZE = 1 << 20, EVENT
 
 /* Lifetime. */
 
-static bool can_accept(const struct nodei_native *native,
-                       const struct nodei_native_address *address)
+static bool can_accept(const struct serveri_native *native,
+                       const struct serveri_native_address *address)
 {
     const struct nodei_settings *s = &native->node->settings;
     if (s->native_connections_max && native->conn_count >= s->native_connections_max)
@@ -31,25 +31,25 @@ static bool can_accept(const struct nodei_native *native,
            address->connections < s->native_connections_per_address_max;
 }
 
-static struct nodei_native_conn *new_conn(struct nodei_native *native,
-                                          const struct net_stream_peer *peer)
+static struct serveri_native_conn *new_conn(struct serveri_native *native,
+                                            const struct net_stream_peer *peer)
 {
-    struct nodei_native_address *address =
-        native->closed ? NULL : nodei_limits_acquire_address(&native->limits, peer->address);
+    struct serveri_native_address *address =
+        native->closed ? NULL : serveri_limits_acquire_address(&native->limits, peer->address);
     if (!address)
         return NULL;
-    struct nodei_native_conn *conn = can_accept(native, address) ? calloc(1, sizeof *conn) : NULL;
+    struct serveri_native_conn *conn = can_accept(native, address) ? calloc(1, sizeof *conn) : NULL;
     if (conn)
         conn->address = address;
     else
-        nodei_limits_release_address(&native->limits, address);
+        serveri_limits_release_address(&native->limits, address);
     return conn;
 }
 
-struct net_stream *nodei_conn_accept(void *ctx, const struct net_stream_peer *peer)
+struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *peer)
 {
-    struct nodei_native *native = ctx;
-    struct nodei_native_conn *conn = new_conn(native, peer);
+    struct serveri_native *native = ctx;
+    struct serveri_native_conn *conn = new_conn(native, peer);
     if (!conn) {
         native->stats.connections_refused++;
         return NULL;
@@ -57,19 +57,19 @@ struct net_stream *nodei_conn_accept(void *ctx, const struct net_stream_peer *pe
     size_t frame_max = native->node->settings.native_frame_size_max;
     conn->native = native;
     conn->refs = 1;
-    conn->stream.ready = nodei_conn_ready;
+    conn->stream.ready = serveri_conn_ready;
     conn->port = peer->port;
     conn->opened_ns = net_loop_now(native->loop).ns;
     conn->typical_answer = KEEP_SIZE; /* initial estimate */
     nodei_client_init_on_loop(&conn->client, native->node);
-    conn->reader.may_read = nodei_conn_may_read;
+    conn->reader.may_read = serveri_conn_may_read;
     conn->client.reader = &conn->reader;
     snprintf(conn->client.address, sizeof conn->client.address, "%s", peer->address);
     cql_wire_in_init(&conn->in, false, (uint32_t)frame_max);
     conn->in.skip_oversized = true;
-    nodei_conn_limit_messages(conn);
+    serveri_conn_limit_messages(conn);
     cql_wire_out_init(&conn->out, false, OUT_LEN_MAX);
-    base_buf_init(&conn->unread, frame_max + NODEI_UNREAD_MORE);
+    base_buf_init(&conn->unread, frame_max + SERVERI_UNREAD_MORE);
     conn->next = native->conns;
     if (conn->next)
         conn->next->prev = conn;
@@ -82,36 +82,36 @@ struct net_stream *nodei_conn_accept(void *ctx, const struct net_stream_peer *pe
     return &conn->stream;
 }
 
-void nodei_conn_release(struct nodei_native_conn *conn)
+void serveri_conn_release(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     BASE_ASSERT(conn->refs > 0);
     if (--conn->refs > 0)
         return;
     BASE_ASSERT(conn->dead && !conn->requests && !conn->login);
     BASE_ASSERT(conn->use.admitted == 0);
-    nodei_limits_release_address(&native->limits, conn->address);
+    serveri_limits_release_address(&native->limits, conn->address);
     nodei_principal_release(conn->client.principal);
     free(conn->known_prepared.keys);
     free(conn->driver_name);
     free(conn->driver_version);
     free(conn);
     native->orphans--;
-    nodei_native_free_if_done(native);
+    serveri_native_free_if_done(native);
 }
 
 /* Charges the output to the response pool, including written bytes that are still buffered. */
-static void count_out(struct nodei_native_conn *conn)
+static void count_out(struct serveri_native_conn *conn)
 {
     const struct cql_wire_out *out = &conn->out;
-    nodei_limits_charge(conn, NODEI_POOL_RESPONSES, &conn->out_counted,
-                        out->bytes.len + out->scratch.len + out->spill.len);
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->out_counted,
+                          out->bytes.len + out->scratch.len + out->spill.len);
 }
 
-static void undirty(struct nodei_native_conn *conn)
+static void undirty(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
-    struct nodei_native_conn **at = &native->dirty;
+    struct serveri_native *native = conn->native;
+    struct serveri_native_conn **at = &native->dirty;
     if (!conn->is_dirty)
         return;
     while (*at != conn)
@@ -123,7 +123,7 @@ static void undirty(struct nodei_native_conn *conn)
     conn->is_dirty = false;
 }
 
-static void wipe_in(struct nodei_native_conn *conn)
+static void wipe_in(struct serveri_native_conn *conn)
 {
     const struct base_buf *bufs[] = {&conn->unread, &conn->in.assembly, &conn->in.plain};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
@@ -131,12 +131,12 @@ static void wipe_in(struct nodei_native_conn *conn)
             explicit_bzero(bufs[i]->data, bufs[i]->cap);
 }
 
-void nodei_conn_close(struct nodei_native_conn *conn)
+void serveri_conn_close(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     if (conn->dead)
         return;
-    nodei_limits_dequeue(conn);
+    serveri_limits_dequeue(conn);
     conn->dead = true;
     net_stream_close(&conn->stream);
     undirty(conn);
@@ -147,25 +147,25 @@ void nodei_conn_close(struct nodei_native_conn *conn)
     native->conn_count--;
     conn->address->connections--;
     native->orphans++;
-    nodei_limits_charge(conn, NODEI_POOL_RESPONSES, &conn->out_counted, 0);
-    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &conn->in_counted, 0);
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &conn->out_counted, 0);
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->in_counted, 0);
     if (conn->reserved)
-        nodei_limits_admit(conn, -1);
+        serveri_limits_admit(conn, -1);
     conn->reserved = 0;
-    if (conn->stage != NODEI_NATIVE_READY) /* the input may contain credentials */
+    if (conn->stage != SERVERI_NATIVE_READY) /* the input may contain credentials */
         wipe_in(conn);
     cql_wire_in_fini(&conn->in);
     cql_wire_out_fini(&conn->out);
     base_buf_fini(&conn->unread);
-    nodei_requests_abandon(conn);
-    nodei_conn_release(conn);
+    serveri_requests_abandon(conn);
+    serveri_conn_release(conn);
 }
 
 /* Responses. */
 
-void nodei_conn_dirty(struct nodei_native_conn *conn)
+void serveri_conn_dirty(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     if (conn->dead)
         return;
     count_out(conn);
@@ -177,24 +177,24 @@ void nodei_conn_dirty(struct nodei_native_conn *conn)
     net_loop_at_end(native->loop, &native->flush);
 }
 
-void nodei_conn_end(struct nodei_native_conn *conn)
+void serveri_conn_end(struct serveri_native_conn *conn)
 {
     conn->closing = true;
-    nodei_conn_dirty(conn);
+    serveri_conn_dirty(conn);
 }
 
-void nodei_conn_borrow_out(struct nodei_native_conn *conn)
+void serveri_conn_borrow_out(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     if (conn->out.bytes.data || native->spare_out_count == 0)
         return;
     conn->out.bytes = native->spare_out[--native->spare_out_count];
     conn->out.bytes.len_max = OUT_LEN_MAX;
 }
 
-static void return_out_buffer(struct nodei_native_conn *conn)
+static void return_out_buffer(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     struct base_buf *buf = &conn->out.bytes;
     base_buf_reset(buf);
     if (buf->data && buf->cap <= KEEP_SIZE &&
@@ -208,7 +208,7 @@ static void return_out_buffer(struct nodei_native_conn *conn)
 
 /* Completes the current message, or discards it if `rc`, the result of encoding its body, is an
  * error. */
-static int message_end(struct nodei_native_conn *conn, int rc)
+static int message_end(struct serveri_native_conn *conn, int rc)
 {
     if (rc == BASE_OK)
         return cql_wire_end(&conn->out);
@@ -216,44 +216,44 @@ static int message_end(struct nodei_native_conn *conn, int rc)
     return rc;
 }
 
-void nodei_conn_respond(struct nodei_native_conn *conn, enum cql_opcode opcode, int16_t stream,
-                        struct base_slice body)
+void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opcode, int16_t stream,
+                          struct base_slice body)
 {
     if (conn->dead)
         return;
-    nodei_conn_borrow_out(conn);
+    serveri_conn_borrow_out(conn);
     int rc = cql_wire_begin(&conn->out, opcode, stream, 0);
     if (rc == BASE_OK)
         rc = message_end(conn, base_buf_put_slice(&conn->out.bytes, body));
     if (rc != BASE_OK)
-        nodei_conn_end(conn);
-    nodei_conn_dirty(conn);
+        serveri_conn_end(conn);
+    serveri_conn_dirty(conn);
 }
 
-void nodei_conn_respond_error(struct nodei_native_conn *conn, int16_t stream,
-                              const struct cql_error *error)
+void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream,
+                                const struct cql_error *error)
 {
     if (conn->dead)
         return;
-    nodei_conn_borrow_out(conn);
+    serveri_conn_borrow_out(conn);
     conn->native->stats.errors++;
     if (conn->out.version && conn->out.version < CQL_WIRE_VERSION_MIN) {
         if (cql_wire_put_legacy_error(&conn->out.bytes, conn->out.version, stream, error) !=
             BASE_OK)
-            nodei_conn_end(conn);
-        nodei_conn_dirty(conn);
+            serveri_conn_end(conn);
+        serveri_conn_dirty(conn);
         return;
     }
     int rc = cql_wire_begin(&conn->out, CQL_OPCODE_ERROR, stream, 0);
     if (rc == BASE_OK)
         rc = message_end(conn, cql_put_error(&conn->out.bytes, conn->out.version, error));
     if (rc != BASE_OK)
-        nodei_conn_end(conn);
-    nodei_conn_dirty(conn);
+        serveri_conn_end(conn);
+    serveri_conn_dirty(conn);
 }
 
-void nodei_conn_respond_code(struct nodei_native_conn *conn, int16_t stream,
-                             enum cql_error_number code, const char *fmt, ...)
+void serveri_conn_respond_code(struct serveri_native_conn *conn, int16_t stream,
+                               enum cql_error_number code, const char *fmt, ...)
 {
     char text[512];
     va_list args;
@@ -261,25 +261,25 @@ void nodei_conn_respond_code(struct nodei_native_conn *conn, int16_t stream,
     vsnprintf(text, sizeof text, fmt, args);
     va_end(args);
     const struct cql_error error = {.code = (int32_t)code, .message = base_slice_str(text)};
-    nodei_conn_respond_error(conn, stream, &error);
+    serveri_conn_respond_error(conn, stream, &error);
 }
 
-void nodei_conn_push(struct nodei_native_conn *conn, struct base_slice event)
+void serveri_conn_push(struct serveri_native_conn *conn, struct base_slice event)
 {
     if (conn->event_bytes > EVENTS_MAX) {
         conn->native->stats.connections_timed_out++;
-        nodei_conn_end(conn);
+        serveri_conn_end(conn);
         return;
     }
     conn->event_bytes += CQL_WIRE_HEADER_LEN + event.len;
-    nodei_conn_respond(conn, CQL_OPCODE_EVENT, -1, event);
+    serveri_conn_respond(conn, CQL_OPCODE_EVENT, -1, event);
 }
 
 /* Writing. */
 
 /* Removes the written bytes from the front of the buffer once they are its larger part, and shrinks
  * the buffer if little remains. No message is being built, so offsets may change. */
-static void compact(struct nodei_native_conn *conn)
+static void compact(struct serveri_native_conn *conn)
 {
     struct base_buf *buf = &conn->out.bytes, smaller;
     if (conn->sent < COMPACT_OVER || conn->sent < buf->len / 2)
@@ -298,28 +298,29 @@ static void compact(struct nodei_native_conn *conn)
 
 /* Sets a deadline for the `left` unwritten bytes. A new deadline is set only after all bytes that
  * the previous one covered have been written. */
-static void set_write_deadline(struct nodei_native_conn *conn, size_t left)
+static void set_write_deadline(struct serveri_native_conn *conn, size_t left)
 {
-    const struct nodei_native *native = conn->native;
+    const struct serveri_native *native = conn->native;
     if (left == 0) {
         conn->due_ns = 0;
     } else if (conn->due_ns == 0 || conn->written_total >= conn->due_total) {
         conn->due_total = conn->written_total + left;
-        conn->due_ns = net_loop_now(native->loop).ns + nodei_native_transfer_timeout(native, left);
+        conn->due_ns =
+            net_loop_now(native->loop).ns + serveri_native_transfer_timeout(native, left);
     }
 }
 
-void nodei_conn_update_events(struct nodei_native_conn *conn)
+void serveri_conn_update_events(struct serveri_native_conn *conn)
 {
     bool reads = !conn->closing && !conn->waits && !conn->held_back,
          writes = conn->out.bytes.len > conn->sent;
     if (net_stream_want(&conn->stream, (reads ? NET_READABLE : 0) | (writes ? NET_WRITABLE : 0),
                         NULL) != BASE_OK)
-        nodei_conn_close(conn);
+        serveri_conn_close(conn);
 }
 
 /* Writes about WRITE_SIZE bytes at most. Returns false if the connection is broken. */
-static bool write_some(struct nodei_native_conn *conn)
+static bool write_some(struct serveri_native_conn *conn)
 {
     struct base_buf *buf = &conn->out.bytes;
     size_t written = 0;
@@ -336,7 +337,7 @@ static bool write_some(struct nodei_native_conn *conn)
     return true;
 }
 
-void nodei_conn_flush(struct nodei_native_conn *conn)
+void serveri_conn_flush(struct serveri_native_conn *conn)
 {
     struct base_buf *buf = &conn->out.bytes;
     if (conn->dead)
@@ -344,7 +345,7 @@ void nodei_conn_flush(struct nodei_native_conn *conn)
     bool ok = cql_wire_flush(&conn->out) == BASE_OK && write_some(conn);
     size_t left = buf->len - conn->sent;
     if (!ok || (left == 0 && conn->closing && !conn->requests && !conn->login)) {
-        nodei_conn_close(conn);
+        serveri_conn_close(conn);
         return;
     }
     if (left == 0) {
@@ -356,6 +357,6 @@ void nodei_conn_flush(struct nodei_native_conn *conn)
     set_write_deadline(conn, left);
     count_out(conn);
     if (conn->held_back)
-        nodei_limits_recheck(conn);
-    nodei_conn_update_events(conn);
+        serveri_limits_recheck(conn);
+    serveri_conn_update_events(conn);
 }

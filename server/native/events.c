@@ -20,27 +20,27 @@
 #define AGREE_POLL_NS UINT64_C(50000000)
 
 /* A keyspace, user type or table as last reported. */
-struct nodei_object_seen {
+struct serveri_object_seen {
     /* 'K' (keyspace), 'T' (type) or 't' (table). Drops are reported in reverse sort order, so the
      * contents of a keyspace are dropped before the keyspace. */
     char target;
     struct base_slice keyspace, name; /* in events.arena */
     uint64_t hash;                    /* of the definition as clients see it */
 };
-struct nodei_member_seen {
+struct serveri_member_seen {
     struct base_uuid host_id;
     bool up, known, present; /* known: reported as NEW_NODE, or a member from the start */
     struct repl_native native;
 };
 
-void nodei_events_init(struct nodei_native *native)
+void serveri_events_init(struct serveri_native *native)
 {
     base_arena_init(&native->events.arena);
 }
 
-static void clear_seen(struct nodei_native *native)
+static void clear_seen(struct serveri_native *native)
 {
-    struct nodei_native_events *e = &native->events;
+    struct serveri_native_events *e = &native->events;
     net_loop_disarm(native->loop, &e->timer);
     base_arena_fini(&e->arena);
     free(e->members);
@@ -52,27 +52,27 @@ static void clear_seen(struct nodei_native *native)
     e->waiting_since_ns = 0;
 }
 
-void nodei_events_fini(struct nodei_native *native)
+void serveri_events_fini(struct serveri_native *native)
 {
     clear_seen(native);
 }
 
-static bool has_registered_conn(const struct nodei_native *native)
+static bool has_registered_conn(const struct serveri_native *native)
 {
-    for (const struct nodei_native_conn *c = native->conns; c; c = c->next)
+    for (const struct serveri_native_conn *c = native->conns; c; c = c->next)
         if (c->registered)
             return true;
     return false;
 }
 
-static void push(struct nodei_native *native, const struct cql_event *event)
+static void push(struct serveri_native *native, const struct cql_event *event)
 {
     struct base_buf body;
     base_buf_init(&body, 1 << 20);
     int rc = cql_put_event(&body, event);
-    for (struct nodei_native_conn *c = native->conns; c && rc == BASE_OK; c = c->next)
+    for (struct serveri_native_conn *c = native->conns; c && rc == BASE_OK; c = c->next)
         if (c->registered & (1u << event->kind))
-            nodei_conn_push(c, base_buf_view(&body));
+            serveri_conn_push(c, base_buf_view(&body));
     base_buf_fini(&body);
 }
 
@@ -83,7 +83,7 @@ static int hash_table(const struct base_table *table, struct base_buf *text, uin
     base_buf_reset(text);
     int rc = cql_describe_table(table, text);
     if (rc == BASE_OK)
-        rc = nodei_put_table_fingerprint(text, table);
+        rc = serveri_put_table_fingerprint(text, table);
     for (size_t i = 0; i < table->index_count && rc == BASE_OK; i++) {
         const struct base_index *index = &table->indexes[i];
         rc = base_buf_put_bytes(text, index->name);
@@ -96,7 +96,7 @@ static int hash_table(const struct base_table *table, struct base_buf *text, uin
 
 struct gather {
     struct base_arena arena;
-    struct nodei_object_seen *things;
+    struct serveri_object_seen *things;
     size_t count;
     struct base_buf text;
 };
@@ -104,8 +104,8 @@ struct gather {
 static int add_object(struct gather *g, char target, struct base_slice keyspace,
                       struct base_slice name, uint64_t hash)
 {
-    struct nodei_object_seen *t = &g->things[g->count];
-    *t = (struct nodei_object_seen){.target = target, .hash = hash};
+    struct serveri_object_seen *t = &g->things[g->count];
+    *t = (struct serveri_object_seen){.target = target, .hash = hash};
     int rc = base_arena_copy(&g->arena, keyspace, &t->keyspace);
     if (rc == BASE_OK)
         rc = base_arena_copy(&g->arena, name, &t->name);
@@ -138,7 +138,7 @@ static int add_keyspace(struct gather *g, const struct base_keyspace *ks)
 
 static int compare_objects(const void *a_, const void *b_)
 {
-    const struct nodei_object_seen *a = a_, *b = b_;
+    const struct serveri_object_seen *a = a_, *b = b_;
     int c = (a->target > b->target) - (a->target < b->target);
     if (c == 0)
         c = base_slice_compare(a->keyspace, b->keyspace);
@@ -166,8 +166,8 @@ static int gather_objects(struct gather *g, const struct base_schema *schema)
     return rc;
 }
 
-static void push_schema_change(struct nodei_native *native, const char *change,
-                               const struct nodei_object_seen *t)
+static void push_schema_change(struct serveri_native *native, const char *change,
+                               const struct serveri_object_seen *t)
 {
     const char *target = t->target == 'K' ? "KEYSPACE" : t->target == 'T' ? "TYPE" : "TABLE";
     const struct cql_event event = {.kind = CQL_EVENT_SCHEMA_CHANGE,
@@ -178,22 +178,22 @@ static void push_schema_change(struct nodei_native *native, const char *change,
     push(native, &event);
 }
 
-static const struct nodei_object_seen *find_object(const struct nodei_object_seen *things,
-                                                   size_t count,
-                                                   const struct nodei_object_seen *key)
+static const struct serveri_object_seen *find_object(const struct serveri_object_seen *things,
+                                                     size_t count,
+                                                     const struct serveri_object_seen *key)
 {
     return count ? bsearch(key, things, count, sizeof *things, compare_objects) : NULL;
 }
 
 /* Pushes the drops in reverse order, and then the creations and updates. */
-static void compare_schema(struct nodei_native *native, const struct gather *now)
+static void compare_schema(struct serveri_native *native, const struct gather *now)
 {
-    struct nodei_native_events *e = &native->events;
+    struct serveri_native_events *e = &native->events;
     for (size_t i = e->thing_count; i-- > 0;)
         if (!find_object(now->things, now->count, &e->things[i]))
             push_schema_change(native, "DROPPED", &e->things[i]);
     for (size_t i = 0; i < now->count; i++) {
-        const struct nodei_object_seen *old =
+        const struct serveri_object_seen *old =
             find_object(e->things, e->thing_count, &now->things[i]);
         if (!old)
             push_schema_change(native, "CREATED", &now->things[i]);
@@ -214,9 +214,9 @@ static bool has_schema_agreement(struct repl *repl, uint64_t epoch)
     return true;
 }
 
-static void publish_schema_changes(struct nodei_native *native)
+static void publish_schema_changes(struct serveri_native *native)
 {
-    struct nodei_native_events *e = &native->events;
+    struct serveri_native_events *e = &native->events;
     struct nodei_cluster *cluster = native->node->cluster;
     const struct base_schema *schema = repl_schema(cluster->repl);
     struct gather now;
@@ -248,7 +248,7 @@ static void publish_schema_changes(struct nodei_native *native)
 
 /* Members. */
 
-static void push_node(struct nodei_native *native, enum cql_event_kind kind, const char *change,
+static void push_node(struct serveri_native *native, enum cql_event_kind kind, const char *change,
                       const struct repl_native *at)
 {
     const struct cql_event event = {.kind = kind,
@@ -260,17 +260,17 @@ static void push_node(struct nodei_native *native, enum cql_event_kind kind, con
 }
 
 /* Finds or creates the last reported state of a member. Returns NULL if out of memory. */
-static struct nodei_member_seen *member_seen(struct nodei_native_events *e,
-                                             struct base_uuid host_id)
+static struct serveri_member_seen *member_seen(struct serveri_native_events *e,
+                                               struct base_uuid host_id)
 {
     for (size_t i = 0; i < e->member_count; i++)
         if (base_uuid_equal(e->members[i].host_id, host_id))
             return &e->members[i];
-    struct nodei_member_seen *wider = realloc(e->members, (e->member_count + 1) * sizeof *wider);
+    struct serveri_member_seen *wider = realloc(e->members, (e->member_count + 1) * sizeof *wider);
     if (!wider)
         return NULL;
     e->members = wider;
-    wider[e->member_count] = (struct nodei_member_seen){.host_id = host_id};
+    wider[e->member_count] = (struct serveri_member_seen){.host_id = host_id};
     return &wider[e->member_count++];
 }
 
@@ -294,18 +294,18 @@ static bool is_served(const struct repl *repl, const struct repl_native *endpoin
 
 /* Pushes the event unless a live member now uses `endpoint`. Drivers identify nodes by address, so
  * the event would make them drop that member. */
-static void push_departure(struct nodei_native *native, enum cql_event_kind kind,
+static void push_departure(struct serveri_native *native, enum cql_event_kind kind,
                            const char *change, const struct repl_native *endpoint)
 {
     if (!is_served(native->node->cluster->repl, endpoint))
         push_node(native, kind, change, endpoint);
 }
 
-static void publish_member_change(struct nodei_native *native, const struct ring_member *member,
+static void publish_member_change(struct serveri_native *native, const struct ring_member *member,
                                   const struct repl_peer_info *info)
 {
-    struct nodei_native_events *e = &native->events;
-    struct nodei_member_seen *m = member_seen(e, member->host_id);
+    struct serveri_native_events *e = &native->events;
+    struct serveri_member_seen *m = member_seen(e, member->host_id);
     bool up = info->alive && info->native.address_len && member->state != RING_MEMBER_JOINING;
     if (!m)
         return;
@@ -331,9 +331,9 @@ static void publish_member_change(struct nodei_native *native, const struct ring
     m->up = up;
 }
 
-static void publish_member_changes(struct nodei_native *native)
+static void publish_member_changes(struct serveri_native *native)
 {
-    struct nodei_native_events *e = &native->events;
+    struct serveri_native_events *e = &native->events;
     struct repl *repl = native->node->cluster->repl;
     const struct ring_state *ring = repl_ring(repl);
     for (size_t i = 0; i < e->member_count; i++)
@@ -355,10 +355,10 @@ static void publish_member_changes(struct nodei_native *native)
 
 static void on_timer(struct net_timer *timer)
 {
-    nodei_events_publish(BASE_CONTAINER(timer, struct nodei_native, events.timer));
+    serveri_events_publish(BASE_CONTAINER(timer, struct serveri_native, events.timer));
 }
 
-void nodei_events_publish(struct nodei_native *native)
+void serveri_events_publish(struct serveri_native *native)
 {
     if (!native->node->cluster->repl)
         return;

@@ -1,9 +1,9 @@
 /* Memory accounting and backpressure for native protocol clients, per connection, per client
  * address and per node.
  *
- * There are two pools. NODEI_POOL_REQUESTS covers incoming messages and requests that have no
- * response yet. NODEI_POOL_RESPONSES covers results under construction and unwritten responses. An
- * address may use its share of each pool, and a connection half of that share.
+ * There are two pools. SERVERI_POOL_REQUESTS covers incoming messages and requests that have no
+ * response yet. SERVERI_POOL_RESPONSES covers results under construction and unwritten responses.
+ * An address may use its share of each pool, and a connection half of that share.
  *
  * Invariants:
  *  1. The totals are exact. A connection's bytes count against its address and the node until it
@@ -37,32 +37,32 @@ static size_t share_of(size_t total, uint64_t asked)
     return share < SHARE_MIN ? SHARE_MIN : share;
 }
 
-int nodei_limits_init(struct nodei_native_limits *limits, const struct nodei_settings *s,
-                      struct base_err *err)
+int serveri_limits_init(struct serveri_native_limits *limits, const struct nodei_settings *s,
+                        struct base_err *err)
 {
-    *limits = (struct nodei_native_limits){0};
-    limits->max[NODEI_POOL_REQUESTS] = s->native_transport_max_request_data;
-    limits->max[NODEI_POOL_RESPONSES] = s->native_response_data_max;
-    limits->share[NODEI_POOL_REQUESTS] =
-        share_of(limits->max[NODEI_POOL_REQUESTS], s->native_request_data_per_address_max);
-    limits->share[NODEI_POOL_RESPONSES] =
-        share_of(limits->max[NODEI_POOL_RESPONSES], s->native_response_data_per_address_max);
+    *limits = (struct serveri_native_limits){0};
+    limits->max[SERVERI_POOL_REQUESTS] = s->native_transport_max_request_data;
+    limits->max[SERVERI_POOL_RESPONSES] = s->native_response_data_max;
+    limits->share[SERVERI_POOL_REQUESTS] =
+        share_of(limits->max[SERVERI_POOL_REQUESTS], s->native_request_data_per_address_max);
+    limits->share[SERVERI_POOL_RESPONSES] =
+        share_of(limits->max[SERVERI_POOL_RESPONSES], s->native_response_data_per_address_max);
     limits->waiting_end = &limits->waiting;
     limits->addresses = calloc(ADDRESS_BUCKETS, sizeof *limits->addresses);
     return limits->addresses ? BASE_OK : base_err_no_memory(err, "native protocol");
 }
 
-void nodei_limits_fini(struct nodei_native_limits *limits)
+void serveri_limits_fini(struct serveri_native_limits *limits)
 {
     BASE_ASSERT(limits->address_count == 0 && !limits->waiting);
     free(limits->addresses);
     limits->addresses = NULL;
 }
 
-struct nodei_native_address *nodei_limits_acquire_address(struct nodei_native_limits *limits,
-                                                          const char *text)
+struct serveri_native_address *serveri_limits_acquire_address(struct serveri_native_limits *limits,
+                                                              const char *text)
 {
-    struct nodei_native_address **bucket = &limits->addresses[bucket_of(text)], *a = *bucket;
+    struct serveri_native_address **bucket = &limits->addresses[bucket_of(text)], *a = *bucket;
     while (a && strcmp(a->text, text) != 0)
         a = a->chain;
     if (!a) {
@@ -79,16 +79,16 @@ struct nodei_native_address *nodei_limits_acquire_address(struct nodei_native_li
     return a;
 }
 
-void nodei_limits_release_address(struct nodei_native_limits *limits,
-                                  struct nodei_native_address *a)
+void serveri_limits_release_address(struct serveri_native_limits *limits,
+                                    struct serveri_native_address *a)
 {
     BASE_ASSERT(a->refs > 0);
     if (--a->refs > 0)
         return;
     BASE_ASSERT(!a->waiting && !a->queued && a->connections == 0);
-    for (size_t i = 0; i < NODEI_POOLS; i++)
+    for (size_t i = 0; i < SERVERI_POOLS; i++)
         BASE_ASSERT(a->use.held[i] == 0);
-    struct nodei_native_address **at = &limits->addresses[bucket_of(a->text)];
+    struct serveri_native_address **at = &limits->addresses[bucket_of(a->text)];
     while (*at != a)
         at = &(*at)->chain;
     *at = a->chain;
@@ -99,31 +99,31 @@ void nodei_limits_release_address(struct nodei_native_limits *limits,
 /* Accounting. */
 
 /* The resumption is deferred because the loop has other work in this iteration. */
-void nodei_limits_resume_soon(struct nodei_native *native)
+void serveri_limits_resume_soon(struct serveri_native *native)
 {
     if (native->limits.waiting && !native->again.armed)
         net_loop_arm(native->loop, &native->again, 1);
 }
 
-void nodei_limits_recheck(struct nodei_native_conn *conn)
+void serveri_limits_recheck(struct serveri_native_conn *conn)
 {
     if (conn->held_back && !conn->dead) {
         conn->held_back = false;
-        nodei_limits_enqueue(conn);
+        serveri_limits_enqueue(conn);
     }
-    nodei_limits_resume_soon(conn->native);
+    serveri_limits_resume_soon(conn->native);
 }
 
-static void change(struct nodei_native_use *use, enum nodei_pool pool, size_t from, size_t to)
+static void change(struct serveri_native_use *use, enum serveri_pool pool, size_t from, size_t to)
 {
     BASE_ASSERT(use->held[pool] >= from);
     use->held[pool] += to - from;
 }
 
-void nodei_limits_charge(struct nodei_native_conn *conn, enum nodei_pool pool, size_t *counted,
-                         size_t bytes)
+void serveri_limits_charge(struct serveri_native_conn *conn, enum serveri_pool pool,
+                           size_t *counted, size_t bytes)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     size_t from = *counted;
     if (from == bytes)
         return;
@@ -133,49 +133,51 @@ void nodei_limits_charge(struct nodei_native_conn *conn, enum nodei_pool pool, s
     *counted = bytes;
     if (bytes >= from)
         return;
-    nodei_limits_recheck(conn);
-    if (pool == NODEI_POOL_RESPONSES)
+    serveri_limits_recheck(conn);
+    if (pool == SERVERI_POOL_RESPONSES)
         nodei_read_schedule_resume(&native->node->cluster->read_admission);
 }
 
-void nodei_limits_admit(struct nodei_native_conn *conn, int by)
+void serveri_limits_admit(struct serveri_native_conn *conn, int by)
 {
-    struct nodei_native_use *uses[] = {&conn->use, &conn->address->use, &conn->native->limits.use};
+    struct serveri_native_use *uses[] = {&conn->use, &conn->address->use,
+                                         &conn->native->limits.use};
     for (size_t i = 0; i < BASE_COUNT(uses); i++) {
         BASE_ASSERT(by > 0 || uses[i]->admitted > 0);
         uses[i]->admitted += by > 0 ? 1 : SIZE_MAX;
     }
     if (by < 0)
-        nodei_limits_recheck(conn);
+        serveri_limits_recheck(conn);
 }
 
 /* Admission. */
 
-static bool fits(const struct nodei_native_use *use, enum nodei_pool pool, size_t bytes, size_t max)
+static bool fits(const struct serveri_native_use *use, enum serveri_pool pool, size_t bytes,
+                 size_t max)
 {
     return use->held[pool] <= max && bytes <= max - use->held[pool];
 }
 
-static bool admits(const struct nodei_native_use *use, size_t bytes, size_t max)
+static bool admits(const struct serveri_native_use *use, size_t bytes, size_t max)
 {
-    return bytes == 0 || use->admitted == 0 || fits(use, NODEI_POOL_REQUESTS, bytes, max);
+    return bytes == 0 || use->admitted == 0 || fits(use, SERVERI_POOL_REQUESTS, bytes, max);
 }
 
 /* Returns true if the connection stays within MODEST after `bytes` more (invariant 4). */
-static bool is_exempt(const struct nodei_native_conn *conn, enum nodei_pool pool, size_t bytes)
+static bool is_exempt(const struct serveri_native_conn *conn, enum serveri_pool pool, size_t bytes)
 {
     return fits(&conn->use, pool, bytes, EXEMPT_BYTES);
 }
 
-bool nodei_limits_is_exempt(const struct nodei_native_conn *conn)
+bool serveri_limits_is_exempt(const struct serveri_native_conn *conn)
 {
-    return is_exempt(conn, NODEI_POOL_RESPONSES, 1) && is_exempt(conn, NODEI_POOL_REQUESTS, 1);
+    return is_exempt(conn, SERVERI_POOL_RESPONSES, 1) && is_exempt(conn, SERVERI_POOL_REQUESTS, 1);
 }
 
-bool nodei_limits_can_respond(const struct nodei_native_conn *conn, size_t bytes)
+bool serveri_limits_can_respond(const struct serveri_native_conn *conn, size_t bytes)
 {
-    const struct nodei_native_limits *l = &conn->native->limits;
-    const enum nodei_pool pool = NODEI_POOL_RESPONSES;
+    const struct serveri_native_limits *l = &conn->native->limits;
+    const enum serveri_pool pool = SERVERI_POOL_RESPONSES;
     return fits(&conn->use, pool, bytes, l->share[pool] / 2) &&
            (is_exempt(conn, pool, bytes) ||
             (fits(&conn->address->use, pool, bytes, l->share[pool]) &&
@@ -184,43 +186,44 @@ bool nodei_limits_can_respond(const struct nodei_native_conn *conn, size_t bytes
 
 /* A page can be larger than the connection's whole budget, so at most a quarter of that budget has
  * to be free. */
-bool nodei_conn_may_read(struct nodei_reader *reader, size_t bytes)
+bool serveri_conn_may_read(struct nodei_reader *reader, size_t bytes)
 {
-    const struct nodei_native_conn *conn = BASE_CONTAINER(reader, struct nodei_native_conn, reader);
-    size_t most = conn->native->limits.share[NODEI_POOL_RESPONSES] / 8;
-    return nodei_limits_can_respond(conn, bytes < most ? bytes : most);
+    const struct serveri_native_conn *conn =
+        BASE_CONTAINER(reader, struct serveri_native_conn, reader);
+    size_t most = conn->native->limits.share[SERVERI_POOL_RESPONSES] / 8;
+    return serveri_limits_can_respond(conn, bytes < most ? bytes : most);
 }
 
-size_t nodei_limits_get_remaining(const struct nodei_native_conn *conn)
+size_t serveri_limits_get_remaining(const struct serveri_native_conn *conn)
 {
-    const struct nodei_native_limits *l = &conn->native->limits;
-    const enum nodei_pool pool = NODEI_POOL_REQUESTS;
+    const struct serveri_native_limits *l = &conn->native->limits;
+    const enum serveri_pool pool = SERVERI_POOL_REQUESTS;
     size_t address_bytes = conn->address->use.held[pool], all = l->use.held[pool];
     address_bytes = address_bytes < l->share[pool] ? l->share[pool] - address_bytes : 0;
     all = all < l->max[pool] ? l->max[pool] - all : 0;
     return address_bytes < all ? address_bytes : all;
 }
 
-enum nodei_capacity nodei_limits_check(const struct nodei_native_conn *conn, size_t bytes)
+enum serveri_capacity serveri_limits_check(const struct serveri_native_conn *conn, size_t bytes)
 {
-    const struct nodei_native_limits *l = &conn->native->limits;
+    const struct serveri_native_limits *l = &conn->native->limits;
     const size_t *share = l->share, *max = l->max;
-    if (!fits(&conn->use, NODEI_POOL_RESPONSES, 1, share[NODEI_POOL_RESPONSES] / 2) ||
-        !admits(&conn->use, bytes, share[NODEI_POOL_REQUESTS] / 2))
-        return NODEI_CAPACITY_CONN_FULL;
-    if (is_exempt(conn, NODEI_POOL_RESPONSES, 1) && is_exempt(conn, NODEI_POOL_REQUESTS, bytes))
-        return NODEI_CAPACITY_OK;
-    if (!fits(&conn->address->use, NODEI_POOL_RESPONSES, 1, share[NODEI_POOL_RESPONSES]) ||
-        !admits(&conn->address->use, bytes, share[NODEI_POOL_REQUESTS]) ||
-        !fits(&l->use, NODEI_POOL_RESPONSES, 1, max[NODEI_POOL_RESPONSES]) ||
-        !admits(&l->use, bytes, max[NODEI_POOL_REQUESTS]))
-        return NODEI_CAPACITY_SHARED_FULL;
-    return NODEI_CAPACITY_OK;
+    if (!fits(&conn->use, SERVERI_POOL_RESPONSES, 1, share[SERVERI_POOL_RESPONSES] / 2) ||
+        !admits(&conn->use, bytes, share[SERVERI_POOL_REQUESTS] / 2))
+        return SERVERI_CAPACITY_CONN_FULL;
+    if (is_exempt(conn, SERVERI_POOL_RESPONSES, 1) && is_exempt(conn, SERVERI_POOL_REQUESTS, bytes))
+        return SERVERI_CAPACITY_OK;
+    if (!fits(&conn->address->use, SERVERI_POOL_RESPONSES, 1, share[SERVERI_POOL_RESPONSES]) ||
+        !admits(&conn->address->use, bytes, share[SERVERI_POOL_REQUESTS]) ||
+        !fits(&l->use, SERVERI_POOL_RESPONSES, 1, max[SERVERI_POOL_RESPONSES]) ||
+        !admits(&l->use, bytes, max[SERVERI_POOL_REQUESTS]))
+        return SERVERI_CAPACITY_SHARED_FULL;
+    return SERVERI_CAPACITY_OK;
 }
 
 /* Waiting. */
 
-static void queue_address(struct nodei_native_limits *limits, struct nodei_native_address *a)
+static void queue_address(struct serveri_native_limits *limits, struct serveri_native_address *a)
 {
     BASE_ASSERT(!a->queued);
     a->queued = true;
@@ -230,9 +233,9 @@ static void queue_address(struct nodei_native_limits *limits, struct nodei_nativ
     limits->waiting_addresses++;
 }
 
-static void unqueue_address(struct nodei_native_limits *limits, struct nodei_native_address *a)
+static void unqueue_address(struct serveri_native_limits *limits, struct serveri_native_address *a)
 {
-    struct nodei_native_address **at = &limits->waiting;
+    struct serveri_native_address **at = &limits->waiting;
     while (*at != a)
         at = &(*at)->next_waiting;
     *at = a->next_waiting;
@@ -243,9 +246,9 @@ static void unqueue_address(struct nodei_native_limits *limits, struct nodei_nat
     limits->waiting_addresses--;
 }
 
-void nodei_limits_enqueue(struct nodei_native_conn *conn)
+void serveri_limits_enqueue(struct serveri_native_conn *conn)
 {
-    struct nodei_native_address *a = conn->address;
+    struct serveri_native_address *a = conn->address;
     if (conn->waits)
         return;
     conn->waits = true;
@@ -257,13 +260,13 @@ void nodei_limits_enqueue(struct nodei_native_conn *conn)
         queue_address(&conn->native->limits, a);
 }
 
-void nodei_limits_dequeue(struct nodei_native_conn *conn)
+void serveri_limits_dequeue(struct serveri_native_conn *conn)
 {
-    struct nodei_native_address *a = conn->address;
+    struct serveri_native_address *a = conn->address;
     conn->held_back = false;
     if (!conn->waits)
         return;
-    struct nodei_native_conn **at = &a->waiting;
+    struct serveri_native_conn **at = &a->waiting;
     while (*at != conn)
         at = &(*at)->waiting_next;
     *at = conn->waiting_next;
@@ -279,24 +282,24 @@ void nodei_limits_dequeue(struct nodei_native_conn *conn)
 /* Serves one connection of each address round-robin, until a whole round finds no capacity. The
  * number of checks is bounded by the number of waiting connections, because the loop has other
  * work. */
-void nodei_limits_resume(struct nodei_native *native)
+void serveri_limits_resume(struct serveri_native *native)
 {
-    struct nodei_native_limits *limits = &native->limits;
+    struct serveri_native_limits *limits = &native->limits;
     size_t refused = 0;
     for (size_t left = limits->waiting_conns; left > 0 && limits->waiting; left--) {
-        struct nodei_native_address *a = limits->waiting;
-        struct nodei_native_conn *conn = a->waiting;
+        struct serveri_native_address *a = limits->waiting;
+        struct serveri_native_conn *conn = a->waiting;
         unqueue_address(limits, a);
         queue_address(limits, a); /* moves it to the back */
-        enum nodei_capacity room = nodei_conn_check_capacity(conn);
-        if (room == NODEI_CAPACITY_SHARED_FULL && ++refused >= limits->waiting_addresses)
+        enum serveri_capacity room = serveri_conn_check_capacity(conn);
+        if (room == SERVERI_CAPACITY_SHARED_FULL && ++refused >= limits->waiting_addresses)
             break;
-        if (room == NODEI_CAPACITY_SHARED_FULL)
+        if (room == SERVERI_CAPACITY_SHARED_FULL)
             continue;
         refused = 0;
-        nodei_limits_dequeue(conn);
-        if (room == NODEI_CAPACITY_OK)
-            nodei_conn_resume(conn);
+        serveri_limits_dequeue(conn);
+        if (room == SERVERI_CAPACITY_OK)
+            serveri_conn_resume(conn);
         else
             conn->held_back = true;
     }

@@ -44,11 +44,11 @@ static struct net_stream_server_config server_config(const struct node *node)
                 .require_client_auth = s->client_auth,
                 .protocols = (unsigned)s->client_protocols},
         .tls_optional = s->client_encryption_optional,
-        .accepted = nodei_conn_accept,
+        .accepted = serveri_conn_accept,
     };
 }
 
-bool nodei_native_is_wanted(const struct node *node, bool is_daemon)
+bool serveri_native_is_wanted(const struct node *node, bool is_daemon)
 {
     return node->settings.start_native_transport && !node->coordinator_only &&
            (is_daemon || node->settings.serves_cql);
@@ -59,7 +59,7 @@ static bool is_open_to_all(const struct node *node)
     return !net_address_is_loopback(rpc_host(&node->settings)) && !nodei_auth_is_required(node);
 }
 
-int nodei_native_check(struct node *node, struct base_err *err)
+int serveri_native_check(struct node *node, struct base_err *err)
 {
     const struct nodei_settings *s = &node->settings;
     const char *host = rpc_host(s);
@@ -86,21 +86,21 @@ int nodei_native_check(struct node *node, struct base_err *err)
 
 /* Timeouts. */
 
-uint64_t nodei_native_transfer_timeout(const struct nodei_native *native, size_t bytes)
+uint64_t serveri_native_transfer_timeout(const struct serveri_native *native, size_t bytes)
 {
     return native->wait_limit_ns + (uint64_t)bytes * 1000000000u / SLOWEST_RATE;
 }
 
-static bool is_stuck(const struct nodei_native_conn *c, uint64_t now, uint64_t idle_ns)
+static bool is_stuck(const struct serveri_native_conn *c, uint64_t now, uint64_t idle_ns)
 {
     uint64_t last = c->read_ns > c->written_ns ? c->read_ns : c->written_ns;
     if (last < c->opened_ns)
         last = c->opened_ns;
     bool waits = c->waits || c->held_back; /* paused by this node */
-    if (c->stage != NODEI_NATIVE_READY && !c->login && !waits && now - c->opened_ns > STARTUP_NS)
+    if (c->stage != SERVERI_NATIVE_READY && !c->login && !waits && now - c->opened_ns > STARTUP_NS)
         return true;
     if (c->partial_since_ns &&
-        now - c->partial_since_ns > nodei_native_transfer_timeout(c->native, c->reserved))
+        now - c->partial_since_ns > serveri_native_transfer_timeout(c->native, c->reserved))
         return true;
     if (c->due_ns && now > c->due_ns)
         return true;
@@ -111,16 +111,16 @@ static bool is_stuck(const struct nodei_native_conn *c, uint64_t now, uint64_t i
 
 static void on_sweep(struct net_timer *timer)
 {
-    struct nodei_native *native = BASE_CONTAINER(timer, struct nodei_native, sweep);
+    struct serveri_native *native = BASE_CONTAINER(timer, struct serveri_native, sweep);
     uint64_t now = net_loop_now(native->loop).ns,
              idle_ns = native->node->settings.native_idle_timeout_ns;
-    struct nodei_native_conn *next;
-    for (struct nodei_native_conn *c = native->conns; c; c = next) {
+    struct serveri_native_conn *next;
+    for (struct serveri_native_conn *c = native->conns; c; c = next) {
         next = c->next;
         if (!is_stuck(c, now, idle_ns))
             continue;
         native->stats.connections_timed_out++;
-        nodei_conn_close(c);
+        serveri_conn_close(c);
     }
     if (native->conns)
         net_loop_arm(native->loop, timer, SWEEP_NS);
@@ -128,33 +128,33 @@ static void on_sweep(struct net_timer *timer)
 
 static void on_resume_timer(struct net_timer *timer)
 {
-    nodei_limits_resume(BASE_CONTAINER(timer, struct nodei_native, again));
+    serveri_limits_resume(BASE_CONTAINER(timer, struct serveri_native, again));
 }
 
 static void on_flush(struct net_hook *hook)
 {
-    struct nodei_native *native = BASE_CONTAINER(hook, struct nodei_native, flush);
+    struct serveri_native *native = BASE_CONTAINER(hook, struct serveri_native, flush);
     while (native->dirty) {
-        struct nodei_native_conn *c = native->dirty;
+        struct serveri_native_conn *c = native->dirty;
         native->dirty = c->dirty_next;
         if (!native->dirty)
             native->dirty_end = &native->dirty;
         c->dirty_next = NULL;
         c->is_dirty = false;
         c->refs++;
-        nodei_conn_flush(c);
-        nodei_conn_release(c);
+        serveri_conn_flush(c);
+        serveri_conn_release(c);
     }
 }
 
 /* Opening and closing. */
 
-static void free_native(struct nodei_native *native)
+static void free_native(struct serveri_native *native)
 {
-    nodei_events_fini(native);
-    nodei_request_pool_free(native);
-    nodei_prepared_cache_fini(&native->prepared);
-    nodei_limits_fini(&native->limits);
+    serveri_events_fini(native);
+    serveri_request_pool_free(native);
+    serveri_prepared_cache_fini(&native->prepared);
+    serveri_limits_fini(&native->limits);
     while (native->spare_out_count)
         base_buf_fini(&native->spare_out[--native->spare_out_count]);
     base_buf_fini(&native->receive);
@@ -163,16 +163,16 @@ static void free_native(struct nodei_native *native)
     free(native);
 }
 
-void nodei_native_free_if_done(struct nodei_native *native)
+void serveri_native_free_if_done(struct serveri_native *native)
 {
     if (native->closed && !native->conns && native->orphans == 0)
         free_native(native);
 }
 
-int nodei_native_open(struct node *node, struct nodei_native **out, struct base_err *err)
+int serveri_native_open(struct node *node, struct serveri_native **out, struct base_err *err)
 {
     *out = NULL;
-    struct nodei_native *native = calloc(1, sizeof *native);
+    struct serveri_native *native = calloc(1, sizeof *native);
     if (!native)
         return base_err_no_memory(err, "native protocol");
     native->node = node;
@@ -185,13 +185,13 @@ int nodei_native_open(struct node *node, struct nodei_native **out, struct base_
     base_buf_init(&native->receive, RECEIVE_SIZE);
     base_buf_init(&native->spare_assembly, DECODED_MAX);
     base_buf_init(&native->spare_plain, DECODED_MAX);
-    nodei_events_init(native);
+    serveri_events_init(native);
     struct net_stream_server_config config = server_config(node);
     config.ctx = native;
-    int rc = nodei_limits_init(&native->limits, &node->settings, err);
+    int rc = serveri_limits_init(&native->limits, &node->settings, err);
     if (rc == BASE_OK)
-        rc = nodei_prepared_cache_init(&native->prepared, node->settings.prepared_statements_size,
-                                       err);
+        rc = serveri_prepared_cache_init(&native->prepared, node->settings.prepared_statements_size,
+                                         err);
     if (rc == BASE_OK && base_buf_reserve(&native->receive, RECEIVE_SIZE) != BASE_OK)
         rc = base_err_no_memory(err, "native protocol");
     if (rc == BASE_OK)
@@ -201,7 +201,7 @@ int nodei_native_open(struct node *node, struct nodei_native **out, struct base_
         return rc;
     }
     uint16_t port = net_stream_server_port(native->server);
-    nodei_events_publish(native);
+    serveri_events_publish(native);
     nodei_native_announce(node, node->cluster->repl, port);
     base_logf(node->log, BASE_LOG_INFO, "serving CQL on %s:%u%s", config.host, port,
               config.tls.certificate ? config.tls_optional ? " (TLS or not)" : " (TLS)" : "");
@@ -216,31 +216,31 @@ int nodei_native_open(struct node *node, struct nodei_native **out, struct base_
     return BASE_OK;
 }
 
-void nodei_native_stop(struct nodei_native *native)
+void serveri_native_stop(struct serveri_native *native)
 {
-    struct nodei_native_conn *next;
+    struct serveri_native_conn *next;
     if (!native || !net_stream_server_port(native->server))
         return;
     nodei_native_announce(native->node, native->node->cluster->repl, 0);
     net_stream_server_stop(native->server);
-    for (struct nodei_native_conn *c = native->conns; c; c = next) {
+    for (struct serveri_native_conn *c = native->conns; c; c = next) {
         next = c->next;
-        nodei_conn_end(c);
+        serveri_conn_end(c);
     }
 }
 
-void nodei_native_close(struct nodei_native *native)
+void serveri_native_close(struct serveri_native *native)
 {
     if (!native)
         return;
-    nodei_native_stop(native);
+    serveri_native_stop(native);
     native->closed = true;
     native->orphans++;      /* keeps the last connection from freeing `native` */
     while (native->conns) { /* Write as much of this iteration's responses as the sockets accept. */
-        struct nodei_native_conn *c = native->conns;
-        nodei_conn_flush(c);
+        struct serveri_native_conn *c = native->conns;
+        serveri_conn_flush(c);
         if (native->conns == c)
-            nodei_conn_close(c);
+            serveri_conn_close(c);
     }
     nodei_certificates_watch(native->node->cluster, NODEI_LISTENER_CLIENT, NULL);
     net_stream_server_close(native->server);
@@ -249,23 +249,23 @@ void nodei_native_close(struct nodei_native *native)
     net_loop_cancel_hook(native->loop, &native->flush);
     net_loop_disarm(native->loop, &native->sweep);
     net_loop_disarm(native->loop, &native->again);
-    nodei_native_free_if_done(native);
+    serveri_native_free_if_done(native);
 }
 
-uint16_t nodei_native_port(const struct nodei_native *native)
+uint16_t serveri_native_port(const struct serveri_native *native)
 {
     return native->server ? net_stream_server_port(native->server) : 0;
 }
 
-void nodei_native_get_stats(const struct nodei_native *native, struct nodei_native_stats *out)
+void serveri_native_get_stats(const struct serveri_native *native, struct nodei_native_stats *out)
 {
     *out = (struct nodei_native_stats){0};
     if (!native)
         return;
     *out = native->stats;
     out->connections = native->conn_count;
-    out->in_flight_bytes = native->limits.use.held[NODEI_POOL_REQUESTS];
-    out->response_bytes = native->limits.use.held[NODEI_POOL_RESPONSES];
+    out->in_flight_bytes = native->limits.use.held[SERVERI_POOL_REQUESTS];
+    out->response_bytes = native->limits.use.held[SERVERI_POOL_RESPONSES];
     out->read_bytes = native->node->cluster->read_admission.held;
     out->reads_waiting = native->node->cluster->read_admission.waiting_count;
     out->prepared = native->prepared.count;
@@ -273,30 +273,31 @@ void nodei_native_get_stats(const struct nodei_native *native, struct nodei_nati
     out->prepared_evicted = native->prepared.evicted;
 }
 
-void nodei_native_changed(struct nodei_native *native)
+void serveri_native_changed(struct serveri_native *native)
 {
     if (native->closed)
         return;
-    nodei_prepared_on_schema_change(&native->prepared, node_schema_epoch(native->node));
-    nodei_events_publish(native);
+    serveri_prepared_on_schema_change(&native->prepared, node_schema_epoch(native->node));
+    serveri_events_publish(native);
 }
 
-void nodei_native_prepared(const struct nodei_native *native, uint64_t *count, uint64_t *evicted,
-                           void (*each)(void *ctx, struct base_slice id, struct base_slice keyspace,
-                                        struct base_slice text),
-                           void *ctx)
+void serveri_native_prepared(const struct serveri_native *native, uint64_t *count,
+                             uint64_t *evicted,
+                             void (*each)(void *ctx, struct base_slice id,
+                                          struct base_slice keyspace, struct base_slice text),
+                             void *ctx)
 {
     *count = native->prepared.count;
     *evicted = native->prepared.evicted;
-    for (const struct nodei_prepared *p = each ? native->prepared.newest : NULL; p; p = p->older)
+    for (const struct serveri_prepared *p = each ? native->prepared.newest : NULL; p; p = p->older)
         each(ctx, base_slice(p->id, sizeof p->id), p->keyspace, p->text);
 }
 
-void nodei_native_clients(struct nodei_native *native,
-                          void (*each)(void *ctx, const struct nodei_native_client *client),
-                          void *ctx)
+void serveri_native_clients(struct serveri_native *native,
+                            void (*each)(void *ctx, const struct nodei_native_client *client),
+                            void *ctx)
 {
-    for (const struct nodei_native_conn *c = native->conns; c; c = c->next) {
+    for (const struct serveri_native_conn *c = native->conns; c; c = c->next) {
         struct nodei_native_client client = {
             .port = c->port,
             .protocol_version = c->version,
@@ -305,9 +306,9 @@ void nodei_native_clients(struct nodei_native *native,
             .driver_version = c->driver_version ? c->driver_version : "",
             .keyspace = c->client.keyspace,
             .request_count = c->requests_total,
-            .stage = c->stage == NODEI_NATIVE_READY ? "ready"
-                     : c->stage == NODEI_NATIVE_NEW ? "establishing"
-                                                    : "authenticating",
+            .stage = c->stage == SERVERI_NATIVE_READY ? "ready"
+                     : c->stage == SERVERI_NATIVE_NEW ? "establishing"
+                                                      : "authenticating",
             .tls = net_stream_is_tls(&c->stream),
         };
         memcpy(client.address, c->client.address, sizeof client.address);
@@ -319,25 +320,25 @@ void nodei_native_clients(struct nodei_native *native,
 
 static int check(struct nodei_cluster *cluster, struct base_err *err)
 {
-    cluster->serves_clients = nodei_native_is_wanted(cluster->node, cluster->is_daemon);
-    return cluster->serves_clients ? nodei_native_check(cluster->node, err) : BASE_OK;
+    cluster->serves_clients = serveri_native_is_wanted(cluster->node, cluster->is_daemon);
+    return cluster->serves_clients ? serveri_native_check(cluster->node, err) : BASE_OK;
 }
 
-struct nodei_native *nodei_native_get_state(const struct nodei_cluster *cluster)
+struct serveri_native *serveri_native_get_state(const struct nodei_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &nodei_native_service);
+    return nodei_service_get_state(cluster, &serveri_native_service);
 }
 
 static void view_stats(struct nodei_cluster *cluster, struct nodei_native_stats *out)
 {
-    nodei_native_get_stats(nodei_native_get_state(cluster), out);
+    serveri_native_get_stats(serveri_native_get_state(cluster), out);
 }
 
 static void view_clients(struct nodei_cluster *cluster,
                          void (*each)(void *ctx, const struct nodei_native_client *client),
                          void *ctx)
 {
-    nodei_native_clients(nodei_native_get_state(cluster), each, ctx);
+    serveri_native_clients(serveri_native_get_state(cluster), each, ctx);
 }
 
 static void view_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64_t *evicted,
@@ -345,7 +346,7 @@ static void view_prepared(struct nodei_cluster *cluster, uint64_t *count, uint64
                                        struct base_slice text),
                           void *ctx)
 {
-    nodei_native_prepared(nodei_native_get_state(cluster), count, evicted, each, ctx);
+    serveri_native_prepared(serveri_native_get_state(cluster), count, evicted, each, ctx);
 }
 
 static const struct nodei_client_view view = {view_stats, view_clients, view_prepared};
@@ -355,34 +356,34 @@ static const struct nodei_client_view view = {view_stats, view_clients, view_pre
 static void look(struct nodei_cluster *cluster)
 {
     struct base_err err = {0};
-    struct nodei_native *native = nodei_native_get_state(cluster);
+    struct serveri_native *native = serveri_native_get_state(cluster);
     enum repl_stage stage = repl_stage(cluster->repl);
     if (stage == REPL_DRAINED)
-        nodei_native_stop(native);
+        serveri_native_stop(native);
     if (stage == REPL_MEMBER && cluster->serves_clients && !native && !cluster->close_deadline_ns) {
-        if (nodei_native_open(cluster->node, &native, &err) != BASE_OK) {
+        if (serveri_native_open(cluster->node, &native, &err) != BASE_OK) {
             cluster->serves_clients = false;
             nodei_cluster_refuse(cluster, err.text);
             return;
         }
-        nodei_service_set_state(cluster, &nodei_native_service, native);
+        nodei_service_set_state(cluster, &serveri_native_service, native);
         cluster->view = &view;
     }
     if (native)
-        nodei_native_changed(native);
+        serveri_native_changed(native);
 }
 
 static void stop(struct nodei_cluster *cluster)
 {
-    nodei_native_stop(nodei_native_get_state(cluster));
+    serveri_native_stop(serveri_native_get_state(cluster));
 }
 
 static void close_native(struct nodei_cluster *cluster)
 {
-    nodei_native_close(nodei_native_get_state(cluster));
-    nodei_service_set_state(cluster, &nodei_native_service, NULL);
+    serveri_native_close(serveri_native_get_state(cluster));
+    nodei_service_set_state(cluster, &serveri_native_service, NULL);
     cluster->view = NULL;
 }
 
-const struct nodei_service nodei_native_service = {
+const struct nodei_service serveri_native_service = {
     .check = check, .look = look, .stop = stop, .close = close_native};

@@ -24,20 +24,20 @@
 struct net_loop;
 struct net_stream_server;
 struct node;
-struct nodei_prepared_cache;
+struct serveri_prepared_cache;
 struct nodei_settings;
 
 /* Prepared statements (prepared.c). */
 
-struct nodei_prepared {
+struct serveri_prepared {
     uint8_t id[BASE_DIGEST_LEN];
     /* digests of the metadata of the result columns and of the bind markers */
     uint8_t metadata_id[BASE_DIGEST_LEN], binds_id[BASE_DIGEST_LEN];
     uint8_t definition_id[BASE_DIGEST_LEN]; /* digest of its tables' definitions */
     unsigned refs;                          /* the cache and requests in progress */
-    struct nodei_prepared *chain;           /* next in the hash bucket */
-    struct nodei_prepared *newer, *older;   /* LRU list */
-    struct nodei_prepared_cache *cache;     /* NULL if it is not cached */
+    struct serveri_prepared *chain;         /* next in the hash bucket */
+    struct serveri_prepared *newer, *older; /* LRU list */
+    struct serveri_prepared_cache *cache;   /* NULL if it is not cached */
     struct base_slice text, keyspace;       /* owned; the keyspace at PREPARE time */
     uint64_t epoch;
     /* The next three are released once the schema has changed and no request uses the entry. */
@@ -50,64 +50,64 @@ struct nodei_prepared {
     /* A client that prepared it earlier may have stale result columns or bind marker types. */
     bool columns_moved, binds_moved;
 };
-struct nodei_prepared_cache {
-    struct nodei_prepared **buckets;
+struct serveri_prepared_cache {
+    struct serveri_prepared **buckets;
     size_t bucket_count, count, size_bytes, size_bytes_max;
-    struct nodei_prepared *newest, *oldest;
+    struct serveri_prepared *newest, *oldest;
     uint64_t evicted;
     uint64_t epoch; /* the schema epoch that was last reported */
 };
-BASE_MUST int nodei_prepared_cache_init(struct nodei_prepared_cache *cache, size_t size_bytes_max,
-                                        struct base_err *err);
-void nodei_prepared_cache_fini(struct nodei_prepared_cache *cache);
+BASE_MUST int serveri_prepared_cache_init(struct serveri_prepared_cache *cache,
+                                          size_t size_bytes_max, struct base_err *err);
+void serveri_prepared_cache_fini(struct serveri_prepared_cache *cache);
 /* Appends to `buf` a fingerprint of those parts of a table's definition that prepared statements
  * depend on, including user types and their fields. When these change, Cassandra invalidates the
  * statements. */
-BASE_MUST int nodei_put_table_fingerprint(struct base_buf *buf, const struct base_table *table);
+BASE_MUST int serveri_put_table_fingerprint(struct base_buf *buf, const struct base_table *table);
 /* Parses and prepares `text` against the current schema, without caching it. The caller owns one
  * reference to *out. Any thread may call this. */
-BASE_MUST int nodei_prepared_make(struct node *node, struct base_slice text,
-                                  struct base_slice keyspace, struct nodei_prepared **out,
-                                  struct base_err *err);
+BASE_MUST int serveri_prepared_make(struct node *node, struct base_slice text,
+                                    struct base_slice keyspace, struct serveri_prepared **out,
+                                    struct base_err *err);
 /* Adds `made` to the cache and returns it. If the cache already has a valid entry with the same id
  * and epoch, releases `made` and returns a reference to that entry instead. */
-struct nodei_prepared *nodei_prepared_intern(struct nodei_prepared_cache *cache,
-                                             struct nodei_prepared *made);
+struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *cache,
+                                                 struct serveri_prepared *made);
 /* Returns a new reference to the statement `id`, preparing it again if the schema has changed.
  * Returns NULL if the id is unknown or the statement has been invalidated. */
-struct nodei_prepared *nodei_prepared_find(struct nodei_prepared_cache *cache, struct node *node,
-                                           struct base_slice id);
+struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *cache,
+                                               struct node *node, struct base_slice id);
 /* Drops a reference. NULL is ignored. */
-void nodei_prepared_release(struct nodei_prepared *prepared);
+void serveri_prepared_release(struct serveri_prepared *prepared);
 /* Marks entries of other epochs as outdated, and releases the plans and schema snapshots of those
  * that no request uses. */
-void nodei_prepared_on_schema_change(struct nodei_prepared_cache *cache, uint64_t epoch);
+void serveri_prepared_on_schema_change(struct serveri_prepared_cache *cache, uint64_t epoch);
 
 /* The statements with changed metadata that one connection has prepared in their current form. The
  * set is bounded. Its oldest key is overwritten, and the client then has to prepare that statement
  * again. */
-#define NODEI_PREPARED_KNOWN_MAX 1024
-struct nodei_prepared_known {
+#define SERVERI_PREPARED_KNOWN_MAX 1024
+struct serveri_prepared_known {
     uint64_t *keys; /* freed by the connection */
     size_t count;   /* keys ever added */
 };
 /* Records that the connection has received the current metadata of `p`. */
-void nodei_prepared_mark_known(struct nodei_prepared_known *known_prepared,
-                               const struct nodei_prepared *p);
+void serveri_prepared_mark_known(struct serveri_prepared_known *known_prepared,
+                                 const struct serveri_prepared *p);
 /* Returns true if the connection's metadata for `p` is known to be current. Result columns matter
  * only with `needs_columns`, which is for a client that requests rows without metadata. */
-bool nodei_prepared_known(const struct nodei_prepared_known *known_prepared,
-                          const struct nodei_prepared *p, bool needs_columns);
+bool serveri_prepared_known(const struct serveri_prepared_known *known_prepared,
+                            const struct serveri_prepared *p, bool needs_columns);
 
 /* Requests. */
 
-struct nodei_native;
-struct nodei_native_conn;
-#define NODEI_REQUEST_COST 4096 /* bytes charged in addition to the body */
-struct nodei_native_request {
+struct serveri_native;
+struct serveri_native_conn;
+#define SERVERI_REQUEST_COST 4096 /* bytes charged in addition to the body */
+struct serveri_native_request {
     /* the connection's list; `next` also links the free list */
-    struct nodei_native_request *prev, *next;
-    struct nodei_native_conn *conn;
+    struct serveri_native_request *prev, *next;
+    struct serveri_native_conn *conn;
     int16_t stream;
     uint8_t opcode;
     unsigned tries;
@@ -129,10 +129,10 @@ struct nodei_native_request {
     struct base_slice id, metadata_id; /* EXECUTE */
     struct cql_batch_request batch;
     /* The statements and the schema that the request is bound to. */
-    struct base_schema *schema;            /* QUERY, BATCH */
-    const struct cql_prepared *prepared;   /* QUERY, EXECUTE */
-    struct nodei_prepared *entry;          /* EXECUTE */
-    struct nodei_prepared **batch_entries; /* BATCH: per statement, NULL for text */
+    struct base_schema *schema;              /* QUERY, BATCH */
+    const struct cql_prepared *prepared;     /* QUERY, EXECUTE */
+    struct serveri_prepared *entry;          /* EXECUTE */
+    struct serveri_prepared **batch_entries; /* BATCH: per statement, NULL for text */
     struct cql_batch_item *batch_items;
     bool away; /* running on the offload thread */
     /* `room` is the size in bytes that the arena may reach while a batch is prepared. `alone` is
@@ -144,81 +144,89 @@ struct nodei_native_request {
 
 /* Memory accounting and backpressure (limits.c). */
 
-enum nodei_pool { NODEI_POOL_REQUESTS, NODEI_POOL_RESPONSES, NODEI_POOLS };
-struct nodei_native_use {
-    size_t held[NODEI_POOLS]; /* bytes */
-    size_t admitted;          /* requests, plus incoming messages that have a reservation */
+enum serveri_pool { SERVERI_POOL_REQUESTS, SERVERI_POOL_RESPONSES, SERVERI_POOLS };
+struct serveri_native_use {
+    size_t held[SERVERI_POOLS]; /* bytes */
+    size_t admitted;            /* requests, plus incoming messages that have a reservation */
 };
 /* The state that all connections from one client address share. */
-struct nodei_native_address {
-    struct nodei_native_address *chain, *next_waiting;
-    struct nodei_native_conn *waiting, **waiting_end; /* FIFO of waiting connections */
+struct serveri_native_address {
+    struct serveri_native_address *chain, *next_waiting;
+    struct serveri_native_conn *waiting, **waiting_end; /* FIFO of waiting connections */
     char text[80];
     size_t refs, connections;
-    struct nodei_native_use use;
+    struct serveri_native_use use;
     bool queued; /* it is in the queue of waiting addresses */
 };
-struct nodei_native_limits {
-    struct nodei_native_address **addresses; /* hash table, keyed by `text` */
+struct serveri_native_limits {
+    struct serveri_native_address **addresses; /* hash table, keyed by `text` */
     size_t address_count;
-    size_t max[NODEI_POOLS], share[NODEI_POOLS]; /* bytes for the node; for one address */
-    struct nodei_native_use use;
-    struct nodei_native_address *waiting, **waiting_end;
+    size_t max[SERVERI_POOLS], share[SERVERI_POOLS]; /* bytes for the node; for one address */
+    struct serveri_native_use use;
+    struct serveri_native_address *waiting, **waiting_end;
     size_t waiting_addresses, waiting_conns;
 };
-BASE_MUST int nodei_limits_init(struct nodei_native_limits *limits,
-                                const struct nodei_settings *settings, struct base_err *err);
-void nodei_limits_fini(struct nodei_native_limits *limits);
+BASE_MUST int serveri_limits_init(struct serveri_native_limits *limits,
+                                  const struct nodei_settings *settings, struct base_err *err);
+void serveri_limits_fini(struct serveri_native_limits *limits);
 /* Finds or creates the entry of an address and returns a reference, which
- * nodei_limits_release_address() drops. Returns NULL if out of memory. */
-struct nodei_native_address *nodei_limits_acquire_address(struct nodei_native_limits *limits,
-                                                          const char *text);
-void nodei_limits_release_address(struct nodei_native_limits *limits,
-                                  struct nodei_native_address *address);
+ * serveri_limits_release_address() drops. Returns NULL if out of memory. */
+struct serveri_native_address *serveri_limits_acquire_address(struct serveri_native_limits *limits,
+                                                              const char *text);
+void serveri_limits_release_address(struct serveri_native_limits *limits,
+                                    struct serveri_native_address *address);
 /* Changes one charge against `pool` from *counted to `bytes`, for the connection, its address and
  * the node, and updates *counted. A decrease lets waiting connections and reads resume. */
-void nodei_limits_charge(struct nodei_native_conn *conn, enum nodei_pool pool, size_t *counted,
-                         size_t bytes);
+void serveri_limits_charge(struct serveri_native_conn *conn, enum serveri_pool pool,
+                           size_t *counted, size_t bytes);
 /* Counts a request or a reservation for a message as admitted (`by` is 1) or finished (-1). */
-void nodei_limits_admit(struct nodei_native_conn *conn, int by);
-/* The result of an admission check. NODEI_CAPACITY_OK admits the message. NODEI_CAPACITY_CONN_FULL
- * means that the connection exceeds its own limit, and NODEI_CAPACITY_SHARED_FULL that its address
- * or the node does. */
-enum nodei_capacity { NODEI_CAPACITY_OK, NODEI_CAPACITY_CONN_FULL, NODEI_CAPACITY_SHARED_FULL };
+void serveri_limits_admit(struct serveri_native_conn *conn, int by);
+/* The result of an admission check. SERVERI_CAPACITY_OK admits the message.
+ * SERVERI_CAPACITY_CONN_FULL means that the connection exceeds its own limit, and
+ * SERVERI_CAPACITY_SHARED_FULL that its address or the node does. */
+enum serveri_capacity {
+    SERVERI_CAPACITY_OK,
+    SERVERI_CAPACITY_CONN_FULL,
+    SERVERI_CAPACITY_SHARED_FULL
+};
 /* Checks whether a message of `bytes` bytes can be admitted. Pass 0 if the message is already
  * charged, to check only the response pool. */
-enum nodei_capacity nodei_limits_check(const struct nodei_native_conn *conn, size_t bytes);
+enum serveri_capacity serveri_limits_check(const struct serveri_native_conn *conn, size_t bytes);
 /* Returns true if the connection holds so little that it is exempt from the limits of its address
  * and of the node. */
-bool nodei_limits_is_exempt(const struct nodei_native_conn *conn);
+bool serveri_limits_is_exempt(const struct serveri_native_conn *conn);
 /* Returns the number of bytes left in the request pool for the connection's address. */
-size_t nodei_limits_get_remaining(const struct nodei_native_conn *conn);
+size_t serveri_limits_get_remaining(const struct serveri_native_conn *conn);
 /* Returns true if the connection's responses may grow by `bytes`. */
-bool nodei_limits_can_respond(const struct nodei_native_conn *conn, size_t bytes);
-/* nodei_limits_enqueue() appends the connection to the wait queue of its address.
- * nodei_limits_dequeue() removes it and clears `held_back`. */
-void nodei_limits_enqueue(struct nodei_native_conn *conn);
-void nodei_limits_dequeue(struct nodei_native_conn *conn);
+bool serveri_limits_can_respond(const struct serveri_native_conn *conn, size_t bytes);
+/* serveri_limits_enqueue() appends the connection to the wait queue of its address.
+ * serveri_limits_dequeue() removes it and clears `held_back`. */
+void serveri_limits_enqueue(struct serveri_native_conn *conn);
+void serveri_limits_dequeue(struct serveri_native_conn *conn);
 /* Resumes the waiting connections that can be admitted. */
-void nodei_limits_resume(struct nodei_native *native);
-/* Schedules nodei_limits_resume() for the next loop iteration. */
-void nodei_limits_resume_soon(struct nodei_native *native);
+void serveri_limits_resume(struct serveri_native *native);
+/* Schedules serveri_limits_resume() for the next loop iteration. */
+void serveri_limits_resume_soon(struct serveri_native *native);
 /* Moves a connection that is `held_back` to the wait queue, and schedules a new admission check of
  * the waiting connections. */
-void nodei_limits_recheck(struct nodei_native_conn *conn);
+void serveri_limits_recheck(struct serveri_native_conn *conn);
 
 /* Connections. */
 
-enum nodei_native_stage { NODEI_NATIVE_NEW, NODEI_NATIVE_AUTHENTICATING, NODEI_NATIVE_READY };
+enum serveri_native_stage {
+    SERVERI_NATIVE_NEW,
+    SERVERI_NATIVE_AUTHENTICATING,
+    SERVERI_NATIVE_READY
+};
 
-struct nodei_native_conn {
+struct serveri_native_conn {
     struct net_stream stream;
-    struct nodei_native *native;
-    struct nodei_native_conn *prev, *next, *dirty_next;
+    struct serveri_native *native;
+    struct serveri_native_conn *prev, *next, *dirty_next;
     /* One reference is held while the socket is open, one per request, one for a login or a wait
      * for the role, and one while an I/O event is handled. */
     unsigned refs;
-    enum nodei_native_stage stage;
+    enum serveri_native_stage stage;
     uint8_t version;    /* 0 before the first message */
     uint8_t registered; /* one bit per event kind */
     /* A connection that is `closing` is no longer read, and is closed once its responses are
@@ -238,9 +246,9 @@ struct nodei_native_conn {
     size_t in_counted; /* bytes charged to the request pool for buffered input or `reserved` */
     size_t reserved;   /* bytes reserved for the incoming message, or 0 */
     size_t need;       /* bytes of capacity that it waits for */
-    struct nodei_native_address *address;
-    struct nodei_native_use use;
-    struct nodei_native_conn *waiting_next; /* next in its address's wait queue */
+    struct serveri_native_address *address;
+    struct serveri_native_use use;
+    struct serveri_native_conn *waiting_next; /* next in its address's wait queue */
     /* Queued until other connections release memory, or until the next loop iteration. */
     bool waits;
     /* Paused until the client reads its responses, its requests end, or its role has been read. */
@@ -251,12 +259,12 @@ struct nodei_native_conn {
     /* `written_total` counts all bytes written. It must reach `due_total` by `due_ns`, or the
      * client is disconnected as too slow. `due_ns` is 0 if no output is pending. */
     uint64_t written_total, due_total, due_ns;
-    struct nodei_native_request *requests;
+    struct serveri_native_request *requests;
     uint32_t request_count;  /* requests in progress */
     uint32_t typical_answer; /* moving average of the response size in bytes */
     uint64_t requests_total;
     uint64_t long_turn; /* fair queueing state for node/cluster/offload.h */
-    struct nodei_prepared_known known_prepared;
+    struct serveri_prepared_known known_prepared;
     struct nodei_role_wait role_wait;
     struct nodei_login *login;          /* the login in progress, or NULL */
     char *driver_name, *driver_version; /* or NULL */
@@ -264,130 +272,130 @@ struct nodei_native_conn {
 
 /* Returns true if the connection's response budget allows a read of `bytes` more. This is the
  * connection's callback for read admission. */
-bool nodei_conn_may_read(struct nodei_reader *reader, size_t bytes);
+bool serveri_conn_may_read(struct nodei_reader *reader, size_t bytes);
 /* Queues an ERROR message. Does nothing if the connection is closed. */
-void nodei_conn_respond_error(struct nodei_native_conn *conn, int16_t stream,
-                              const struct cql_error *error);
+void serveri_conn_respond_error(struct serveri_native_conn *conn, int16_t stream,
+                                const struct cql_error *error);
 /* Queues an ERROR message with a formatted text. */
-void nodei_conn_respond_code(struct nodei_native_conn *conn, int16_t stream,
-                             enum cql_error_number code, const char *fmt, ...) BASE_PRINTF(4, 5);
+void serveri_conn_respond_code(struct serveri_native_conn *conn, int16_t stream,
+                               enum cql_error_number code, const char *fmt, ...) BASE_PRINTF(4, 5);
 /* Queues a short message with the already encoded `body`. */
-void nodei_conn_respond(struct nodei_native_conn *conn, enum cql_opcode opcode, int16_t stream,
-                        struct base_slice body);
+void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opcode, int16_t stream,
+                          struct base_slice body);
 /* Queues an EVENT message with the body `event`, or ends the connection if too many events are
  * unwritten. */
-void nodei_conn_push(struct nodei_native_conn *conn, struct base_slice event);
+void serveri_conn_push(struct serveri_native_conn *conn, struct base_slice event);
 /* Accounts for new output in conn->out and schedules a flush at the end of the loop iteration. */
-void nodei_conn_dirty(struct nodei_native_conn *conn);
+void serveri_conn_dirty(struct serveri_native_conn *conn);
 /* Closes the socket at once, abandons the requests and drops the socket's reference. */
-void nodei_conn_close(struct nodei_native_conn *conn);
+void serveri_conn_close(struct serveri_native_conn *conn);
 /* Stops reading, and closes the connection once its responses are written. */
-void nodei_conn_end(struct nodei_native_conn *conn);
+void serveri_conn_end(struct serveri_native_conn *conn);
 /* Drops a reference. The last one frees the connection, and possibly a closed listener. */
-void nodei_conn_release(struct nodei_native_conn *conn);
+void serveri_conn_release(struct serveri_native_conn *conn);
 /* Creates a connection. Returns NULL to refuse it if a connection limit is reached, the listener is
  * closed, or memory is short. */
-struct net_stream *nodei_conn_accept(void *native, const struct net_stream_peer *peer);
+struct net_stream *serveri_conn_accept(void *native, const struct net_stream_peer *peer);
 /* Borrows a spare output buffer if the connection has none. Call it before writing to conn->out. */
-void nodei_conn_borrow_out(struct nodei_native_conn *conn);
+void serveri_conn_borrow_out(struct serveri_native_conn *conn);
 /* Writes pending output without blocking. This may close the connection. */
-void nodei_conn_flush(struct nodei_native_conn *conn);
+void serveri_conn_flush(struct serveri_native_conn *conn);
 /* Updates the I/O events that the loop watches for. Closes the connection if that fails. */
-void nodei_conn_update_events(struct nodei_native_conn *conn);
+void serveri_conn_update_events(struct serveri_native_conn *conn);
 
 /* receive.c */
 /* `unread` holds at most one message of the maximum size plus this many bytes. */
-#define NODEI_UNREAD_MORE ((size_t)(256 << 10) + CQL_WIRE_SEGMENT_PAYLOAD_MAX)
+#define SERVERI_UNREAD_MORE ((size_t)(256 << 10) + CQL_WIRE_SEGMENT_PAYLOAD_MAX)
 /* Handles I/O events on the connection's socket. */
-void nodei_conn_ready(struct net_stream *stream, int events);
+void serveri_conn_ready(struct net_stream *stream, int events);
 /* Checks whether a waiting connection can be admitted and read again. */
-enum nodei_capacity nodei_conn_check_capacity(const struct nodei_native_conn *conn);
+enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn);
 /* Processes the buffered messages and resumes reading. */
-void nodei_conn_resume(struct nodei_native_conn *conn);
-void nodei_conn_refuse_overloaded(struct nodei_native_conn *conn, int16_t stream);
+void serveri_conn_resume(struct serveri_native_conn *conn);
+void serveri_conn_refuse_overloaded(struct serveri_native_conn *conn, int16_t stream);
 /* Sets the maximum message size from the settings and the connection's stage. */
-void nodei_conn_limit_messages(struct nodei_native_conn *conn);
+void serveri_conn_limit_messages(struct serveri_native_conn *conn);
 
 /* Handles a handshake or REGISTER message, and rejects any other message until the connection is
- * ready (startup.c). Returns false if the message is left to nodei_request_handle(). */
-bool nodei_startup_handle(struct nodei_native_conn *conn, const struct cql_message *message);
+ * ready (startup.c). Returns false if the message is left to serveri_request_handle(). */
+bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_message *message);
 /* request.c */
 /* A request of at least this many bytes is parsed and evaluated on the offload thread
  * (node/cluster/offload.h). This much CQL text takes one or two milliseconds. */
-#define NODEI_LONG_REQUEST (16u << 10)
+#define SERVERI_LONG_REQUEST (16u << 10)
 /* Decodes and starts a QUERY, PREPARE, EXECUTE or BATCH message. */
-void nodei_request_handle(struct nodei_native_conn *conn, struct cql_message *message);
+void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *message);
 /* Creates a request with a copy of the message's body. If out of memory, responds with OVERLOADED
  * and returns NULL. */
-struct nodei_native_request *nodei_request_begin(struct nodei_native_conn *conn,
-                                                 const struct cql_message *m);
+struct serveri_native_request *serveri_request_begin(struct serveri_native_conn *conn,
+                                                     const struct cql_message *m);
 /* Releases the request's resources and its reference to the connection. Sends no response. */
-void nodei_request_end(struct nodei_native_request *r);
+void serveri_request_end(struct serveri_native_request *r);
 /* Sets r->keyspace to the keyspace in the request's options, or else to a copy of the session's, so
  * that a later USE does not affect the request. */
-BASE_MUST int nodei_request_set_keyspace(struct nodei_native_request *r, struct base_err *err);
+BASE_MUST int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err);
 /* prepare.c */
-void nodei_prepare_handle(struct nodei_native_conn *conn, const struct cql_message *m);
+void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_message *m);
 /* response.c */
 /* Queues the result or the error of r->exec. */
-void nodei_request_respond(struct nodei_native_request *r);
-void nodei_request_respond_error(struct nodei_native_request *r, int rc, const struct base_err *err,
-                                 const struct cql_outcome *outcome);
-void nodei_request_respond_unprepared(struct nodei_native_request *r, struct base_slice id);
+void serveri_request_respond(struct serveri_native_request *r);
+void serveri_request_respond_error(struct serveri_native_request *r, int rc,
+                                   const struct base_err *err, const struct cql_outcome *outcome);
+void serveri_request_respond_unprepared(struct serveri_native_request *r, struct base_slice id);
 /* Cancels those requests of a closed connection that can be cancelled. */
-void nodei_requests_abandon(struct nodei_native_conn *conn);
-void nodei_request_pool_free(struct nodei_native *native);
+void serveri_requests_abandon(struct serveri_native_conn *conn);
+void serveri_request_pool_free(struct serveri_native *native);
 
 /* The listener. */
 
-struct nodei_member_seen; /* events.c */
-struct nodei_object_seen;
-struct nodei_native_events {
+struct serveri_member_seen; /* events.c */
+struct serveri_object_seen;
+struct serveri_native_events {
     uint64_t schema_epoch;
-    struct nodei_object_seen *things; /* schema objects as last reported, sorted */
+    struct serveri_object_seen *things; /* schema objects as last reported, sorted */
     size_t thing_count;
     struct base_arena arena;
-    struct nodei_member_seen *members; /* identified by host id */
+    struct serveri_member_seen *members; /* identified by host id */
     size_t member_count;
     struct net_timer timer;
     uint64_t waiting_since_ns; /* start of the wait for schema agreement, or 0 */
     bool primed;
 };
-void nodei_events_init(struct nodei_native *native);
-void nodei_events_fini(struct nodei_native *native);
+void serveri_events_init(struct serveri_native *native);
+void serveri_events_fini(struct serveri_native *native);
 /* Compares the schema and the members with their last reported state and pushes the differences as
  * events. */
-void nodei_events_publish(struct nodei_native *native);
+void serveri_events_publish(struct serveri_native *native);
 
-struct nodei_native {
+struct serveri_native {
     struct node *node;
     struct net_loop *loop;
     struct net_stream_server *server;
-    struct nodei_native_conn *conns;
+    struct serveri_native_conn *conns;
     size_t conn_count;
     size_t orphans; /* closed connections that are still referenced */
     bool closed;
-    struct nodei_native_conn *dirty, **dirty_end;
+    struct serveri_native_conn *dirty, **dirty_end;
     struct net_hook flush;
     struct net_timer again; /* resumes waiting connections */
     struct net_timer sweep;
     uint64_t turn_ns;        /* start of a loop iteration */
     size_t turn_work;        /* work spent on long messages in it */
-    uint64_t wait_limit_ns;  /* base timeout of nodei_native_transfer_timeout() */
+    uint64_t wait_limit_ns;  /* base timeout of serveri_native_transfer_timeout() */
     struct base_buf receive; /* shared; lent to the connection being read */
     struct base_buf spare_assembly, spare_plain;
     struct base_buf spare_out[64];
     size_t spare_out_count;
-    struct nodei_native_request *spare_requests;
+    struct serveri_native_request *spare_requests;
     size_t spare_request_count;
-    struct nodei_native_limits limits;
-    struct nodei_prepared_cache prepared;
-    struct nodei_native_events events;
+    struct serveri_native_limits limits;
+    struct serveri_prepared_cache prepared;
+    struct serveri_native_events events;
     struct nodei_native_stats stats;
 };
 /* Frees the listener if it is closed and its last connection has been freed. */
-void nodei_native_free_if_done(struct nodei_native *native);
+void serveri_native_free_if_done(struct serveri_native *native);
 /* Returns the time in nanoseconds that a transfer of `bytes` to or from a client may take. */
-uint64_t nodei_native_transfer_timeout(const struct nodei_native *native, size_t bytes);
+uint64_t serveri_native_transfer_timeout(const struct serveri_native *native, size_t bytes);
 
 #endif

@@ -5,13 +5,13 @@
 #include "node/core/core.h"
 #include "server/native/native_private.h"
 
-static void respond_prepared(struct nodei_native_conn *conn, int16_t stream, int rc,
-                             struct nodei_prepared *made, const struct base_err *err)
+static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, int rc,
+                             struct serveri_prepared *made, const struct base_err *err)
 {
     struct base_buf body;
     base_buf_init(&body, 64u << 20);
     if (rc == BASE_OK) {
-        made = nodei_prepared_intern(&conn->native->prepared, made);
+        made = serveri_prepared_intern(&conn->native->prepared, made);
         struct cql_prepared_info info = {.id = base_slice(made->id, BASE_DIGEST_LEN),
                                          .result_metadata_id =
                                              base_slice(made->metadata_id, BASE_DIGEST_LEN)};
@@ -19,24 +19,24 @@ static void respond_prepared(struct nodei_native_conn *conn, int16_t stream, int
         info.pk_count = cql_prepared_pk_binds(made->prepared, &info.pk_indexes);
         info.column_count = cql_prepared_columns(made->prepared, &info.columns);
         rc = cql_put_prepared(&body, conn->version, &info);
-        nodei_prepared_mark_known(&conn->known_prepared, made);
+        serveri_prepared_mark_known(&conn->known_prepared, made);
     }
     if (rc == BASE_OK) {
-        nodei_conn_respond(conn, CQL_OPCODE_RESULT, stream, base_buf_view(&body));
+        serveri_conn_respond(conn, CQL_OPCODE_RESULT, stream, base_buf_view(&body));
     } else {
         struct cql_error error;
         cql_error_make(rc, err, NULL, &error);
-        nodei_conn_respond_error(conn, stream, &error);
+        serveri_conn_respond_error(conn, stream, &error);
     }
-    nodei_prepared_release(made);
+    serveri_prepared_release(made);
     base_buf_fini(&body);
 }
 
 /* An offloaded PREPARE. It is allocated in the arena of its request. */
 struct preparation {
     struct nodei_long_job job;
-    struct nodei_native_request *r;
-    struct nodei_prepared *made;
+    struct serveri_native_request *r;
+    struct serveri_prepared *made;
     int rc;
     struct base_err err;
 };
@@ -44,23 +44,23 @@ struct preparation {
 static void run_offloaded_prepare(struct nodei_long_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
-    p->rc = nodei_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace, &p->made,
-                                &p->err);
+    p->rc = serveri_prepared_make(p->r->conn->native->node, p->r->text, p->r->keyspace, &p->made,
+                                  &p->err);
 }
 
 static void finish_offloaded_prepare(struct nodei_long_job *job)
 {
     struct preparation *p = BASE_CONTAINER(job, struct preparation, job);
-    struct nodei_native_request *r = p->r;
+    struct serveri_native_request *r = p->r;
     r->away = false;
     if (r->conn->dead)
-        nodei_prepared_release(p->made);
+        serveri_prepared_release(p->made);
     else
         respond_prepared(r->conn, r->stream, p->rc, p->made, &p->err);
-    nodei_request_end(r);
+    serveri_request_end(r);
 }
 
-static void prepare_long(struct nodei_native_request *r)
+static void prepare_long(struct serveri_native_request *r)
 {
     struct cql_prepare_request request;
     struct base_err err = {0};
@@ -70,11 +70,11 @@ static void prepare_long(struct nodei_native_request *r)
     if (rc == BASE_OK) {
         r->text = request.text;
         r->options.keyspace = request.keyspace;
-        rc = nodei_request_set_keyspace(r, &err);
+        rc = serveri_request_set_keyspace(r, &err);
     }
     if (rc != BASE_OK) {
-        nodei_request_respond_error(r, rc, &err, NULL);
-        nodei_request_end(r);
+        serveri_request_respond_error(r, rc, &err, NULL);
+        serveri_request_end(r);
         return;
     }
     p->r = r;
@@ -88,27 +88,27 @@ static void prepare_long(struct nodei_native_request *r)
     }
 }
 
-void nodei_prepare_handle(struct nodei_native_conn *conn, const struct cql_message *m)
+void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_message *m)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     struct cql_prepare_request request;
-    struct nodei_prepared *made = NULL;
+    struct serveri_prepared *made = NULL;
     struct base_err err = {0};
     int rc = cql_get_prepare(conn->version, m->body, &request, &err);
     if (rc != BASE_OK) {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
-    if (m->body.len >= NODEI_LONG_REQUEST) {
-        struct nodei_native_request *r = nodei_request_begin(conn, m);
+    if (m->body.len >= SERVERI_LONG_REQUEST) {
+        struct serveri_native_request *r = serveri_request_begin(conn, m);
         if (r)
             prepare_long(r);
         return;
     }
     native->stats.requests++;
-    rc = nodei_prepared_make(native->node, request.text,
-                             request.keyspace.data ? request.keyspace
-                                                   : base_slice_str(conn->client.keyspace),
-                             &made, &err);
+    rc = serveri_prepared_make(native->node, request.text,
+                               request.keyspace.data ? request.keyspace
+                                                     : base_slice_str(conn->client.keyspace),
+                               &made, &err);
     respond_prepared(conn, m->stream, rc, made, &err);
 }

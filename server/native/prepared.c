@@ -13,7 +13,7 @@
  *  4. The first client that prepares the statement again makes the id valid for all clients,
  *     including those with stale metadata. An entry therefore records whether its columns or bind
  *     markers have ever changed (`columns_moved`, `binds_moved`). If so, a connection may execute
- *     it only after preparing the current form (nodei_prepared_known()). Protocol v5 detects
+ *     it only after preparing the current form (serveri_prepared_known()). Protocol v5 detects
  *     changed columns itself, by the result metadata id. */
 #include "cql/cql.h"
 #include "cql/exec.h"
@@ -23,8 +23,8 @@
 
 enum { BUCKETS = 4096 };
 
-int nodei_prepared_cache_init(struct nodei_prepared_cache *cache, size_t size_bytes_max,
-                              struct base_err *err)
+int serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t size_bytes_max,
+                                struct base_err *err)
 {
     memset(cache, 0, sizeof *cache);
     cache->size_bytes_max = size_bytes_max;
@@ -35,7 +35,7 @@ int nodei_prepared_cache_init(struct nodei_prepared_cache *cache, size_t size_by
     return BASE_OK;
 }
 
-static void release_plan(struct nodei_prepared *p)
+static void release_plan(struct serveri_prepared *p)
 {
     if (p->schema)
         base_schema_release(p->schema);
@@ -44,13 +44,13 @@ static void release_plan(struct nodei_prepared *p)
     base_arena_fini(&p->arena);
 }
 
-static size_t size_without_plan(const struct nodei_prepared *p)
+static size_t size_without_plan(const struct serveri_prepared *p)
 {
     return sizeof *p + p->text.len + p->keyspace.len;
 }
 
 /* Releases the plan of an outdated entry that only the cache references. The text remains. */
-static void drop_outdated_plan(struct nodei_prepared *p)
+static void drop_outdated_plan(struct serveri_prepared *p)
 {
     BASE_ASSERT(p->refs == 1 && p->cache && p->outdated);
     if (!p->prepared)
@@ -61,7 +61,7 @@ static void drop_outdated_plan(struct nodei_prepared *p)
     p->size_bytes = size_without_plan(p);
 }
 
-void nodei_prepared_release(struct nodei_prepared *p)
+void serveri_prepared_release(struct serveri_prepared *p)
 {
     if (!p)
         return;
@@ -75,12 +75,12 @@ void nodei_prepared_release(struct nodei_prepared *p)
     free(p);
 }
 
-void nodei_prepared_on_schema_change(struct nodei_prepared_cache *cache, uint64_t epoch)
+void serveri_prepared_on_schema_change(struct serveri_prepared_cache *cache, uint64_t epoch)
 {
     if (cache->epoch == epoch)
         return;
     cache->epoch = epoch;
-    for (struct nodei_prepared *p = cache->newest; p; p = p->older) {
+    for (struct serveri_prepared *p = cache->newest; p; p = p->older) {
         p->outdated = p->outdated || p->epoch != epoch;
         if (p->outdated && p->refs == 1)
             drop_outdated_plan(p);
@@ -89,29 +89,29 @@ void nodei_prepared_on_schema_change(struct nodei_prepared_cache *cache, uint64_
 
 /* Hash table and LRU list. */
 
-static struct nodei_prepared **bucket_of(struct nodei_prepared_cache *cache,
-                                         const uint8_t id[BASE_DIGEST_LEN])
+static struct serveri_prepared **bucket_of(struct serveri_prepared_cache *cache,
+                                           const uint8_t id[BASE_DIGEST_LEN])
 {
     return &cache->buckets[base_get_le64(id) % cache->bucket_count];
 }
 
-static void unlink_use(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+static void unlink_use(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
     *(p->newer ? &p->newer->older : &cache->newest) = p->older;
     *(p->older ? &p->older->newer : &cache->oldest) = p->newer;
     p->newer = p->older = NULL;
 }
 
-static void link_use(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+static void link_use(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
     p->older = cache->newest;
     *(p->older ? &p->older->newer : &cache->oldest) = p;
     cache->newest = p;
 }
 
-static void remove_entry(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+static void remove_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
-    struct nodei_prepared **at = bucket_of(cache, p->id);
+    struct serveri_prepared **at = bucket_of(cache, p->id);
     while (*at != p) {
         BASE_ASSERT(*at);
         at = &(*at)->chain;
@@ -122,13 +122,13 @@ static void remove_entry(struct nodei_prepared_cache *cache, struct nodei_prepar
     cache->count--;
     cache->size_bytes -= p->size_bytes;
     p->cache = NULL;
-    nodei_prepared_release(p);
+    serveri_prepared_release(p);
 }
 
 /* Inserts `p`, adds a reference for the cache, and evicts other entries to meet the size limit. */
-static void insert_entry(struct nodei_prepared_cache *cache, struct nodei_prepared *p)
+static void insert_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
-    struct nodei_prepared **bucket = bucket_of(cache, p->id);
+    struct serveri_prepared **bucket = bucket_of(cache, p->id);
     p->refs++;
     p->cache = cache;
     p->chain = *bucket;
@@ -142,7 +142,7 @@ static void insert_entry(struct nodei_prepared_cache *cache, struct nodei_prepar
     }
 }
 
-void nodei_prepared_cache_fini(struct nodei_prepared_cache *cache)
+void serveri_prepared_cache_fini(struct serveri_prepared_cache *cache)
 {
     while (cache->oldest)
         remove_entry(cache, cache->oldest);
@@ -150,10 +150,10 @@ void nodei_prepared_cache_fini(struct nodei_prepared_cache *cache)
     cache->buckets = NULL;
 }
 
-static struct nodei_prepared *find_prepared(struct nodei_prepared_cache *cache,
-                                            const uint8_t id[BASE_DIGEST_LEN])
+static struct serveri_prepared *find_prepared(struct serveri_prepared_cache *cache,
+                                              const uint8_t id[BASE_DIGEST_LEN])
 {
-    struct nodei_prepared *p = *bucket_of(cache, id);
+    struct serveri_prepared *p = *bucket_of(cache, id);
     while (p && memcmp(p->id, id, BASE_DIGEST_LEN) != 0)
         p = p->chain;
     return p;
@@ -177,7 +177,7 @@ static bool needs_keyspace(const struct cql_statement *statement)
     return false;
 }
 
-static int make_id(struct nodei_prepared *p, const struct cql_statement *statement)
+static int make_id(struct serveri_prepared *p, const struct cql_statement *statement)
 {
     struct base_buf buf;
     base_buf_init(&buf, CQL_TEXT_LEN_MAX + 2 * BASE_NAME_LEN_MAX);
@@ -204,7 +204,7 @@ static bool copy(struct base_slice from, struct base_slice *to)
     return true;
 }
 
-int nodei_put_table_fingerprint(struct base_buf *buf, const struct base_table *table)
+int serveri_put_table_fingerprint(struct base_buf *buf, const struct base_table *table)
 {
     uint8_t columns_id[BASE_DIGEST_LEN];
     struct cql_column_spec *columns = calloc(table->column_count, sizeof *columns);
@@ -228,7 +228,7 @@ int nodei_put_table_fingerprint(struct base_buf *buf, const struct base_table *t
     return rc == BASE_OK ? base_buf_put(buf, numbers, sizeof numbers) : rc;
 }
 
-static int make_definition(struct nodei_prepared *p, const struct cql_statement *statement)
+static int make_definition(struct serveri_prepared *p, const struct cql_statement *statement)
 {
     const struct cql_statement *s = has_parts(statement) ? statement->modify.statements : statement;
     struct base_buf buf;
@@ -238,7 +238,7 @@ static int make_definition(struct nodei_prepared *p, const struct cql_statement 
         const struct base_table *table = base_schema_table(
             p->schema, s->target.keyspace.data ? s->target.keyspace : p->keyspace, s->target.name);
         if (table)
-            rc = nodei_put_table_fingerprint(&buf, table);
+            rc = serveri_put_table_fingerprint(&buf, table);
     }
     if (rc == BASE_OK)
         base_digest(buf.data, buf.len, p->definition_id);
@@ -246,7 +246,7 @@ static int make_definition(struct nodei_prepared *p, const struct cql_statement 
     return rc;
 }
 
-static int fill_prepared(struct nodei_prepared *p, struct node *node, struct base_slice text,
+static int fill_prepared(struct serveri_prepared *p, struct node *node, struct base_slice text,
                          struct base_slice keyspace, struct base_err *err)
 {
     struct cql_statement *statement;
@@ -276,10 +276,10 @@ static int fill_prepared(struct nodei_prepared *p, struct node *node, struct bas
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
 }
 
-int nodei_prepared_make(struct node *node, struct base_slice text, struct base_slice keyspace,
-                        struct nodei_prepared **out, struct base_err *err)
+int serveri_prepared_make(struct node *node, struct base_slice text, struct base_slice keyspace,
+                          struct serveri_prepared **out, struct base_err *err)
 {
-    struct nodei_prepared *p = calloc(1, sizeof *p);
+    struct serveri_prepared *p = calloc(1, sizeof *p);
     *out = NULL;
     if (!p)
         return base_err_no_memory(err, "prepare");
@@ -287,15 +287,15 @@ int nodei_prepared_make(struct node *node, struct base_slice text, struct base_s
     base_arena_init(&p->arena);
     int rc = fill_prepared(p, node, text, keyspace, err);
     if (rc != BASE_OK)
-        nodei_prepared_release(p);
+        serveri_prepared_release(p);
     else
         *out = p;
     return rc;
 }
 
 /* Replaces `old` with `by` in the cache and records whether the metadata has changed. */
-static void replace(struct nodei_prepared_cache *cache, struct nodei_prepared *old,
-                    struct nodei_prepared *by)
+static void replace(struct serveri_prepared_cache *cache, struct serveri_prepared *old,
+                    struct serveri_prepared *by)
 {
     by->columns_moved =
         old->columns_moved || memcmp(by->metadata_id, old->metadata_id, BASE_DIGEST_LEN) != 0;
@@ -304,12 +304,12 @@ static void replace(struct nodei_prepared_cache *cache, struct nodei_prepared *o
     insert_entry(cache, by);
 }
 
-struct nodei_prepared *nodei_prepared_intern(struct nodei_prepared_cache *cache,
-                                             struct nodei_prepared *made)
+struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *cache,
+                                                 struct serveri_prepared *made)
 {
-    struct nodei_prepared *old = find_prepared(cache, made->id);
+    struct serveri_prepared *old = find_prepared(cache, made->id);
     if (old && old->epoch == made->epoch && !old->is_void) {
-        nodei_prepared_release(made);
+        serveri_prepared_release(made);
         made = old;
         made->refs++;
         unlink_use(cache, made);
@@ -324,24 +324,24 @@ struct nodei_prepared *nodei_prepared_intern(struct nodei_prepared_cache *cache,
 
 /* Prepares `old` again after a schema change and returns its replacement. Returns NULL if the
  * statement is now invalid or memory is short. */
-static struct nodei_prepared *reprepare(struct nodei_prepared_cache *cache, struct node *node,
-                                        struct nodei_prepared *old)
+static struct serveri_prepared *reprepare(struct serveri_prepared_cache *cache, struct node *node,
+                                          struct serveri_prepared *old)
 {
-    struct nodei_prepared *again;
-    int rc = nodei_prepared_make(node, old->text, old->keyspace, &again, NULL);
+    struct serveri_prepared *again;
+    int rc = serveri_prepared_make(node, old->text, old->keyspace, &again, NULL);
     if (rc == BASE_OK && memcmp(again->definition_id, old->definition_id, BASE_DIGEST_LEN) == 0) {
         replace(cache, old, again);
         return again;
     }
-    nodei_prepared_release(again);
+    serveri_prepared_release(again);
     old->is_void = rc != BASE_E_NOMEM;
     return NULL;
 }
 
-struct nodei_prepared *nodei_prepared_find(struct nodei_prepared_cache *cache, struct node *node,
-                                           struct base_slice id)
+struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *cache,
+                                               struct node *node, struct base_slice id)
 {
-    struct nodei_prepared *p = id.len == BASE_DIGEST_LEN ? find_prepared(cache, id.data) : NULL;
+    struct serveri_prepared *p = id.len == BASE_DIGEST_LEN ? find_prepared(cache, id.data) : NULL;
     if (!p || p->is_void)
         return NULL;
     if (p->epoch != node_schema_epoch(node))
@@ -356,30 +356,30 @@ struct nodei_prepared *nodei_prepared_find(struct nodei_prepared_cache *cache, s
 
 /* Metadata known to a connection. */
 
-static uint64_t known_key(const struct nodei_prepared *p)
+static uint64_t known_key(const struct serveri_prepared *p)
 {
     return base_get_le64(p->id) ^ base_get_le64(p->metadata_id) ^ base_get_le64(p->binds_id + 8);
 }
 
-void nodei_prepared_mark_known(struct nodei_prepared_known *known_prepared,
-                               const struct nodei_prepared *p)
+void serveri_prepared_mark_known(struct serveri_prepared_known *known_prepared,
+                                 const struct serveri_prepared *p)
 {
     if (!p->columns_moved && !p->binds_moved)
         return;
     if (!known_prepared->keys)
-        known_prepared->keys = calloc(NODEI_PREPARED_KNOWN_MAX, sizeof *known_prepared->keys);
+        known_prepared->keys = calloc(SERVERI_PREPARED_KNOWN_MAX, sizeof *known_prepared->keys);
     /* Without memory for the keys, the client will have to prepare the statement again. */
     if (known_prepared->keys)
-        known_prepared->keys[known_prepared->count++ % NODEI_PREPARED_KNOWN_MAX] = known_key(p);
+        known_prepared->keys[known_prepared->count++ % SERVERI_PREPARED_KNOWN_MAX] = known_key(p);
 }
 
-bool nodei_prepared_known(const struct nodei_prepared_known *known_prepared,
-                          const struct nodei_prepared *p, bool needs_columns)
+bool serveri_prepared_known(const struct serveri_prepared_known *known_prepared,
+                            const struct serveri_prepared *p, bool needs_columns)
 {
     if (!p->binds_moved && !(p->columns_moved && needs_columns))
         return true;
-    size_t count = known_prepared->count < NODEI_PREPARED_KNOWN_MAX ? known_prepared->count
-                                                                    : NODEI_PREPARED_KNOWN_MAX;
+    size_t count = known_prepared->count < SERVERI_PREPARED_KNOWN_MAX ? known_prepared->count
+                                                                      : SERVERI_PREPARED_KNOWN_MAX;
     for (size_t i = 0; i < count; i++)
         if (known_prepared->keys[i] == known_key(p))
             return true;

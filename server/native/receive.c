@@ -36,14 +36,14 @@ enum {
     LONG_MESSAGE = 16384
 };
 
-void nodei_conn_limit_messages(struct nodei_native_conn *conn)
+void serveri_conn_limit_messages(struct serveri_native_conn *conn)
 {
-    const struct nodei_native *native = conn->native;
+    const struct serveri_native *native = conn->native;
     size_t most = native->node->settings.native_frame_size_max,
-           room = native->limits.share[NODEI_POOL_REQUESTS] - NODEI_REQUEST_COST;
+           room = native->limits.share[SERVERI_POOL_REQUESTS] - SERVERI_REQUEST_COST;
     if (most > room)
         most = room;
-    if (conn->stage != NODEI_NATIVE_READY && most > UNAUTHENTICATED_MESSAGE_MAX)
+    if (conn->stage != SERVERI_NATIVE_READY && most > UNAUTHENTICATED_MESSAGE_MAX)
         most = UNAUTHENTICATED_MESSAGE_MAX;
     conn->in.frame_size_max = (uint32_t)most;
 }
@@ -51,7 +51,7 @@ void nodei_conn_limit_messages(struct nodei_native_conn *conn)
 /* Takes the protocol version from `m`. This happens for every message until the response to
  * STARTUP, because a client may send OPTIONS in one version and STARTUP in another. If the version
  * is unsupported, sends an error, ends the connection and returns false. */
-static bool take_version(struct nodei_native_conn *conn, const struct cql_message *m)
+static bool take_version(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     bool known = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
     /* A client of version 1 or 2 gets the error in its own version. */
@@ -62,16 +62,17 @@ static bool take_version(struct nodei_native_conn *conn, const struct cql_messag
         return true;
     }
     if (m->version == CQL_WIRE_VERSION_MAX + 1 && !(m->flags & CQL_FLAG_USE_BETA))
-        nodei_conn_respond_code(
+        serveri_conn_respond_code(
             conn, m->stream, CQL_ERROR_PROTOCOL,
             "Beta version of the protocol used (%u/v%u-beta), but USE_BETA flag is unset",
             m->version, m->version);
     else
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                "Invalid or unsupported protocol version (%u); supported versions "
-                                "are (3/v3, 4/v4, 5/v5)",
-                                m->version);
-    nodei_conn_end(conn);
+        serveri_conn_respond_code(
+            conn, m->stream, CQL_ERROR_PROTOCOL,
+            "Invalid or unsupported protocol version (%u); supported versions "
+            "are (3/v3, 4/v4, 5/v5)",
+            m->version);
+    serveri_conn_end(conn);
     return false;
 }
 
@@ -84,7 +85,7 @@ static size_t work_of(const struct cql_message *m)
 }
 
 /* Returns true if this loop iteration has used up its budget for long messages. */
-static bool is_work_budget_spent(struct nodei_native *native)
+static bool is_work_budget_spent(struct serveri_native *native)
 {
     uint64_t turn_ns = net_loop_now(native->loop).ns;
     if (native->turn_ns != turn_ns)
@@ -93,18 +94,18 @@ static bool is_work_budget_spent(struct nodei_native *native)
     return native->turn_work >= TURN_WORK;
 }
 
-static void take_message(struct nodei_native_conn *conn, struct cql_message *m)
+static void take_message(struct serveri_native_conn *conn, struct cql_message *m)
 {
     if (!conn->in.version && !take_version(conn, m))
         return;
     conn->requests_total++;
-    if (!nodei_startup_handle(conn, m))
-        nodei_request_handle(conn, m);
+    if (!serveri_startup_handle(conn, m))
+        serveri_request_handle(conn, m);
 }
 
 /* Responds to a framing error and ends the connection, whose input cannot be decoded any
  * further. */
-static void reject_malformed(struct nodei_native_conn *conn, const struct cql_message *m,
+static void reject_malformed(struct serveri_native_conn *conn, const struct cql_message *m,
                              const struct base_err *err)
 {
     bool is_ours = m->version >= CQL_WIRE_VERSION_MIN && m->version <= CQL_WIRE_VERSION_MAX;
@@ -114,107 +115,108 @@ static void reject_malformed(struct nodei_native_conn *conn, const struct cql_me
     }
     if (!conn->in.version)
         conn->out.version = is_ours ? m->version : CQL_WIRE_VERSION_MAX;
-    nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", base_err_text(err));
-    nodei_conn_end(conn);
+    serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", base_err_text(err));
+    serveri_conn_end(conn);
 }
 
-void nodei_conn_refuse_overloaded(struct nodei_native_conn *conn, int16_t stream)
+void serveri_conn_refuse_overloaded(struct serveri_native_conn *conn, int16_t stream)
 {
-    const struct nodei_native *native = conn->native;
+    const struct serveri_native *native = conn->native;
     const size_t *all = native->limits.use.held, *own = conn->address->use.held;
     conn->native->stats.overloaded++;
-    nodei_conn_respond_code(conn, stream, CQL_ERROR_OVERLOADED,
-                            "Server is in overloaded state: %zu bytes of requests and %zu of "
-                            "responses are in flight, %zu and %zu for this address",
-                            all[NODEI_POOL_REQUESTS], all[NODEI_POOL_RESPONSES],
-                            own[NODEI_POOL_REQUESTS], own[NODEI_POOL_RESPONSES]);
+    serveri_conn_respond_code(conn, stream, CQL_ERROR_OVERLOADED,
+                              "Server is in overloaded state: %zu bytes of requests and %zu of "
+                              "responses are in flight, %zu and %zu for this address",
+                              all[SERVERI_POOL_REQUESTS], all[SERVERI_POOL_RESPONSES],
+                              own[SERVERI_POOL_REQUESTS], own[SERVERI_POOL_RESPONSES]);
 }
 
 /* Rejects an oversized message, which the decoder then skips. If the handshake is not complete, the
  * connection is ended instead. */
-static void reject_too_big(struct nodei_native_conn *conn, const struct cql_message *m,
+static void reject_too_big(struct serveri_native_conn *conn, const struct cql_message *m,
                            const struct base_err *err)
 {
-    struct nodei_native *native = conn->native;
-    if (conn->stage != NODEI_NATIVE_READY) {
+    struct serveri_native *native = conn->native;
+    if (conn->stage != SERVERI_NATIVE_READY) {
         reject_malformed(conn, m, err);
     } else if (conn->in.frame_size_max == native->node->settings.native_frame_size_max) {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_INVALID, "%s", base_err_text(err));
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_INVALID, "%s", base_err_text(err));
     } else {
         native->stats.overloaded++;
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED,
-                                "Server is in overloaded state: a message of this size is never "
-                                "taken (%s); see native_transport_max_request_data_in_flight",
-                                base_err_text(err));
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED,
+                                  "Server is in overloaded state: a message of this size is never "
+                                  "taken (%s); see native_transport_max_request_data_in_flight",
+                                  base_err_text(err));
     }
 }
 
 /* Admission. */
 
-static size_t unwritten(const struct nodei_native_conn *conn)
+static size_t unwritten(const struct serveri_native_conn *conn)
 {
     return conn->out.bytes.len - conn->sent;
 }
 
 /* Returns the bytes to charge for the next message in `rest`. If its length is not known yet, the
  * bytes received so far stand in for it. */
-static size_t need_of(const struct nodei_native_conn *conn, struct base_slice rest)
+static size_t need_of(const struct serveri_native_conn *conn, struct base_slice rest)
 {
     size_t incoming = cql_wire_incoming(&conn->in, rest);
-    return (incoming > rest.len ? incoming : rest.len) + NODEI_REQUEST_COST;
+    return (incoming > rest.len ? incoming : rest.len) + SERVERI_REQUEST_COST;
 }
 
-static enum nodei_capacity check_capacity(const struct nodei_native_conn *conn, size_t need)
+static enum serveri_capacity check_capacity(const struct serveri_native_conn *conn, size_t need)
 {
     bool waited = conn->waits || conn->held_back;
     bool expects_much = conn->request_count >= FEW_REQUESTS &&
                         conn->request_count * (size_t)conn->typical_answer >= EXPECTED_MAX;
     if (unwritten(conn) >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
         conn->request_count >= REQUESTS_PER_CONN_MAX)
-        return NODEI_CAPACITY_CONN_FULL;
-    return nodei_limits_check(conn, need > conn->reserved ? need - conn->reserved : 0);
+        return SERVERI_CAPACITY_CONN_FULL;
+    return serveri_limits_check(conn, need > conn->reserved ? need - conn->reserved : 0);
 }
 
-enum nodei_capacity nodei_conn_check_capacity(const struct nodei_native_conn *conn)
+enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn)
 {
     return check_capacity(conn, conn->need);
 }
 
 /* Pauses the connection until there is capacity for `need` bytes. */
-static void wait_for_capacity(struct nodei_native_conn *conn, enum nodei_capacity room, size_t need)
+static void wait_for_capacity(struct serveri_native_conn *conn, enum serveri_capacity room,
+                              size_t need)
 {
-    BASE_ASSERT(room != NODEI_CAPACITY_OK && !conn->waits);
+    BASE_ASSERT(room != SERVERI_CAPACITY_OK && !conn->waits);
     conn->need = need;
     conn->native->stats.paused++;
-    if (room == NODEI_CAPACITY_CONN_FULL)
+    if (room == SERVERI_CAPACITY_CONN_FULL)
         conn->held_back = true;
     else
-        nodei_limits_enqueue(conn);
+        serveri_limits_enqueue(conn);
 }
 
 /* Returns true if `unread` or the decoder's buffer may hold complete messages. */
-static bool has_more(const struct nodei_native_conn *conn)
+static bool has_more(const struct serveri_native_conn *conn)
 {
     return conn->unread.len > 0 ||
            (!conn->in.partial && conn->in.assembly_at < conn->in.assembly.len);
 }
 
-static void yield_to_others(struct nodei_native_conn *conn)
+static void yield_to_others(struct serveri_native_conn *conn)
 {
     conn->need = 0;
-    nodei_limits_enqueue(conn);
-    nodei_limits_resume_soon(conn->native);
+    serveri_limits_enqueue(conn);
+    serveri_limits_resume_soon(conn->native);
 }
 
 /* Returns true, and makes the connection wait, if this node must first confirm that it has not
  * missed a schema change (docs/decisions/0054). */
-static bool wait_for_schema(struct nodei_native_conn *conn)
+static bool wait_for_schema(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     struct nodei_cluster *cluster = native->node->cluster;
     struct repl_schema_check check = {.since_ns = net_loop_now(native->loop).ns};
     if (BASE_LIKELY(check.since_ns < atomic_load(&cluster->schema_recheck_ns)) ||
-        conn->stage != NODEI_NATIVE_READY)
+        conn->stage != SERVERI_NATIVE_READY)
         return false;
     repl_check_schema(cluster->repl, &check);
     if (!check.pending) {
@@ -222,7 +224,7 @@ static bool wait_for_schema(struct nodei_native_conn *conn)
         return false;
     }
     conn->need = 0;
-    nodei_limits_enqueue(conn);
+    serveri_limits_enqueue(conn);
     if (!native->again.armed)
         net_loop_arm(native->loop, &native->again, SCHEMA_POLL_NS);
     return true;
@@ -230,15 +232,15 @@ static bool wait_for_schema(struct nodei_native_conn *conn)
 
 static void resume_after_role(struct nodei_role_wait *wait)
 {
-    struct nodei_native_conn *conn = BASE_CONTAINER(wait, struct nodei_native_conn, role_wait);
+    struct serveri_native_conn *conn = BASE_CONTAINER(wait, struct serveri_native_conn, role_wait);
     if (!conn->dead)
-        nodei_limits_recheck(conn);
-    nodei_conn_release(conn);
+        serveri_limits_recheck(conn);
+    serveri_conn_release(conn);
 }
 
 /* Returns true, and makes the connection wait, if its role must be read again first. All messages
  * that are pending had arrived by the time of the last read from the socket. */
-static bool wait_for_role(struct nodei_native_conn *conn)
+static bool wait_for_role(struct serveri_native_conn *conn)
 {
     if (BASE_LIKELY(nodei_principal_is_current(conn->client.principal, conn->read_ns)))
         return false;
@@ -252,40 +254,40 @@ static bool wait_for_role(struct nodei_native_conn *conn)
     return true;
 }
 
-static void release_reservation(struct nodei_native_conn *conn)
+static void release_reservation(struct serveri_native_conn *conn)
 {
     if (conn->reserved == 0)
         return;
     conn->reserved = 0;
-    nodei_limits_admit(conn, -1);
+    serveri_limits_admit(conn, -1);
 }
 
 /* Reserves `need` bytes for a partly received message, or pauses the connection. */
-static void reserve_capacity(struct nodei_native_conn *conn, size_t need)
+static void reserve_capacity(struct serveri_native_conn *conn, size_t need)
 {
     if (conn->reserved >= need)
         return;
-    enum nodei_capacity room = check_capacity(conn, need);
-    if (room != NODEI_CAPACITY_OK) {
+    enum serveri_capacity room = check_capacity(conn, need);
+    if (room != SERVERI_CAPACITY_OK) {
         wait_for_capacity(conn, room, need);
         return;
     }
     if (conn->reserved == 0)
-        nodei_limits_admit(conn, 1);
+        serveri_limits_admit(conn, 1);
     conn->reserved = need;
 }
 
 /* Charges the buffered input or the reservation, whichever is larger, to the request pool. */
-static void count_in(struct nodei_native_conn *conn)
+static void count_in(struct serveri_native_conn *conn)
 {
     size_t held = conn->unread.len + conn->in.assembly.len;
-    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &conn->in_counted,
-                        held > conn->reserved ? held : conn->reserved);
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &conn->in_counted,
+                          held > conn->reserved ? held : conn->reserved);
 }
 
 /* Dispatches the complete messages in `bytes` while there is capacity. Returns the number of bytes
  * consumed. */
-static size_t take_messages(struct nodei_native_conn *conn, struct base_slice bytes)
+static size_t take_messages(struct serveri_native_conn *conn, struct base_slice bytes)
 {
     size_t at = 0, work = 0;
     while (!conn->dead && !conn->closing) {
@@ -296,9 +298,9 @@ static size_t take_messages(struct nodei_native_conn *conn, struct base_slice by
         struct base_slice rest = base_slice(bytes.data + at, bytes.len - at);
         bool pending = rest.len > 0 || conn->in.assembly_at < conn->in.assembly.len;
         size_t need = need_of(conn, rest);
-        enum nodei_capacity room = pending ? check_capacity(conn, need) : NODEI_CAPACITY_OK;
-        if (room == NODEI_CAPACITY_CONN_FULL ||
-            (room == NODEI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
+        enum serveri_capacity room = pending ? check_capacity(conn, need) : SERVERI_CAPACITY_OK;
+        if (room == SERVERI_CAPACITY_CONN_FULL ||
+            (room == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
             wait_for_capacity(conn, room, need);
             break;
         }
@@ -310,11 +312,11 @@ static size_t take_messages(struct nodei_native_conn *conn, struct base_slice by
         if (pending && (wait_for_schema(conn) || wait_for_role(conn)))
             break;
         /* Under overload, reject anything longer than a heartbeat. */
-        bool refuses = room == NODEI_CAPACITY_SHARED_FULL;
+        bool refuses = room == SERVERI_CAPACITY_SHARED_FULL;
         if (refuses)
             conn->in.frame_size_max = 1;
         enum cql_wire_step step = cql_wire_next(&conn->in, rest, &used, &wanted, &m, &err);
-        nodei_conn_limit_messages(conn);
+        serveri_conn_limit_messages(conn);
         at += used;
         if (step == CQL_WIRE_MORE) {
             rest = base_slice(bytes.data + at, bytes.len - at);
@@ -329,7 +331,7 @@ static size_t take_messages(struct nodei_native_conn *conn, struct base_slice by
         if (step == CQL_WIRE_MESSAGE)
             take_message(conn, &m);
         else if (step == CQL_WIRE_TOO_BIG && refuses)
-            nodei_conn_refuse_overloaded(conn, m.stream);
+            serveri_conn_refuse_overloaded(conn, m.stream);
         else if (step == CQL_WIRE_TOO_BIG)
             reject_too_big(conn, &m, &err);
         else
@@ -342,9 +344,9 @@ static size_t take_messages(struct nodei_native_conn *conn, struct base_slice by
 
 /* Lends the listener's spare decoder buffers to the connection for one read if `there` is true, and
  * takes them back otherwise. */
-static void swap_decoder_buffers(struct nodei_native_conn *conn, bool there)
+static void swap_decoder_buffers(struct serveri_native_conn *conn, bool there)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     struct base_buf *own[2] = {&conn->in.assembly, &conn->in.plain},
                     *lent[2] = {&native->spare_assembly, &native->spare_plain};
     for (int i = 0; i < 2; i++) {
@@ -367,7 +369,7 @@ static void swap_decoder_buffers(struct nodei_native_conn *conn, bool there)
 }
 
 /* Wipes the consumed part of `bytes` and its decoded copies, which may contain credentials. */
-static void wipe(struct nodei_native_conn *conn, struct base_slice bytes, size_t used)
+static void wipe(struct serveri_native_conn *conn, struct base_slice bytes, size_t used)
 {
     const struct cql_wire_in *in = &conn->in;
     if (used)
@@ -383,7 +385,7 @@ static void wipe(struct nodei_native_conn *conn, struct base_slice bytes, size_t
 
 /* Preallocates the assembly buffer of an unauthenticated client, because growing it later would
  * leave copies of credentials behind. Returns false if out of memory. */
-static bool preallocate_assembly(struct nodei_native_conn *conn)
+static bool preallocate_assembly(struct serveri_native_conn *conn)
 {
     return !conn->in.segments || conn->in.assembly.len > 0 ||
            base_buf_reserve(&conn->in.assembly, 2 * UNAUTHENTICATED_MESSAGE_MAX) == BASE_OK;
@@ -391,7 +393,7 @@ static bool preallocate_assembly(struct nodei_native_conn *conn)
 
 /* Saves the unconsumed rest of `bytes` in `unread`. `bytes` lies in `unread` if `kept` is set, and
  * otherwise in the receive buffer. Returns false if out of memory. */
-static bool keep_rest(struct nodei_native_conn *conn, struct base_slice bytes, size_t used,
+static bool keep_rest(struct serveri_native_conn *conn, struct base_slice bytes, size_t used,
                       bool kept)
 {
     struct base_buf *unread = &conn->unread;
@@ -401,7 +403,7 @@ static bool keep_rest(struct nodei_native_conn *conn, struct base_slice bytes, s
         return true;
     }
     size_t expected = conn->in.segments ? 0 : cql_wire_incoming(&conn->in, rest);
-    if (conn->stage != NODEI_NATIVE_READY)
+    if (conn->stage != SERVERI_NATIVE_READY)
         expected = UNAUTHENTICATED_MESSAGE_MAX + RECEIVE_SIZE;
     else if (expected > conn->reserved)
         expected = 0; /* it has no reservation */
@@ -413,16 +415,16 @@ static bool keep_rest(struct nodei_native_conn *conn, struct base_slice bytes, s
     }
     memmove(unread->data, rest.data, rest.len);
     unread->len = rest.len;
-    if (conn->stage != NODEI_NATIVE_READY)
+    if (conn->stage != SERVERI_NATIVE_READY)
         explicit_bzero(unread->data + rest.len, used);
     return expected <= rest.len || base_buf_reserve(unread, expected - rest.len) == BASE_OK;
 }
 
 /* Processes as much of `bytes` as can be admitted and saves the rest. `bytes` lies in `unread` if
  * `kept` is set, and otherwise in the receive buffer. */
-static void consume(struct nodei_native_conn *conn, struct base_slice bytes, bool kept)
+static void consume(struct serveri_native_conn *conn, struct base_slice bytes, bool kept)
 {
-    bool secret = conn->stage != NODEI_NATIVE_READY;
+    bool secret = conn->stage != SERVERI_NATIVE_READY;
     swap_decoder_buffers(conn, true);
     bool ok = !secret || preallocate_assembly(conn);
     size_t used = ok ? take_messages(conn, bytes) : 0;
@@ -435,7 +437,7 @@ static void consume(struct nodei_native_conn *conn, struct base_slice bytes, boo
     if (secret && !kept && bytes.len)
         explicit_bzero(conn->native->receive.data, bytes.len);
     if (!ok) {
-        nodei_conn_close(conn);
+        serveri_conn_close(conn);
         return;
     }
     bool waits = conn->waits || conn->held_back,
@@ -447,25 +449,25 @@ static void consume(struct nodei_native_conn *conn, struct base_slice bytes, boo
     if (!partial)
         release_reservation(conn);
     count_in(conn);
-    nodei_conn_update_events(conn);
+    serveri_conn_update_events(conn);
 }
 
-static void receive(struct nodei_native_conn *conn)
+static void receive(struct serveri_native_conn *conn)
 {
-    struct nodei_native *native = conn->native;
+    struct serveri_native *native = conn->native;
     size_t ask =
-        conn->reserved || nodei_limits_is_exempt(conn) ? 0 : RECEIVE_SIZE + NODEI_REQUEST_COST;
-    enum nodei_capacity room = check_capacity(conn, ask);
-    if (room == NODEI_CAPACITY_CONN_FULL ||
-        (room == NODEI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
-        wait_for_capacity(conn, room, RECEIVE_SIZE + NODEI_REQUEST_COST);
-        nodei_conn_update_events(conn);
+        conn->reserved || serveri_limits_is_exempt(conn) ? 0 : RECEIVE_SIZE + SERVERI_REQUEST_COST;
+    enum serveri_capacity room = check_capacity(conn, ask);
+    if (room == SERVERI_CAPACITY_CONN_FULL ||
+        (room == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
+        wait_for_capacity(conn, room, RECEIVE_SIZE + SERVERI_REQUEST_COST);
+        serveri_conn_update_events(conn);
         return;
     }
     ssize_t n = net_stream_read(&conn->stream, native->receive.data, native->receive.cap);
     if (n <= 0) {
         if (n < 0)
-            nodei_conn_close(conn);
+            serveri_conn_close(conn);
         return;
     }
     conn->read_ns = net_loop_now(native->loop).ns;
@@ -473,10 +475,10 @@ static void receive(struct nodei_native_conn *conn)
     bool kept = conn->unread.len > 0;
     if (kept) {
         int rc = base_buf_put_slice(&conn->unread, bytes);
-        if (conn->stage != NODEI_NATIVE_READY)
+        if (conn->stage != SERVERI_NATIVE_READY)
             explicit_bzero(native->receive.data, (size_t)n);
         if (rc != BASE_OK) {
-            nodei_conn_close(conn);
+            serveri_conn_close(conn);
             return;
         }
         bytes = base_buf_view(&conn->unread);
@@ -484,26 +486,26 @@ static void receive(struct nodei_native_conn *conn)
     consume(conn, bytes, kept);
 }
 
-void nodei_conn_resume(struct nodei_native_conn *conn)
+void serveri_conn_resume(struct serveri_native_conn *conn)
 {
     BASE_ASSERT(!conn->dead && !conn->waits && !conn->held_back);
     conn->refs++;
     conn->need = 0;
     if (conn->closing || !has_more(conn))
-        nodei_conn_update_events(conn);
+        serveri_conn_update_events(conn);
     else
         consume(conn, base_buf_view(&conn->unread), true);
-    nodei_conn_release(conn);
+    serveri_conn_release(conn);
 }
 
-void nodei_conn_ready(struct net_stream *stream, int events)
+void serveri_conn_ready(struct net_stream *stream, int events)
 {
-    struct nodei_native_conn *conn = BASE_CONTAINER(stream, struct nodei_native_conn, stream);
+    struct serveri_native_conn *conn = BASE_CONTAINER(stream, struct serveri_native_conn, stream);
     conn->refs++;
     if (events & NET_WRITABLE)
-        nodei_conn_flush(conn);
+        serveri_conn_flush(conn);
     if (!conn->dead && !conn->closing && !conn->waits && !conn->held_back &&
         (events & NET_READABLE))
         receive(conn);
-    nodei_conn_release(conn);
+    serveri_conn_release(conn);
 }

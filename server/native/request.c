@@ -35,9 +35,9 @@ enum { TEXT_GROWS = 48, VALUES_GROW = 4 };
 
 /* The pool. */
 
-static struct nodei_native_request *take_request(struct nodei_native *native)
+static struct serveri_native_request *take_request(struct serveri_native *native)
 {
-    struct nodei_native_request *r = native->spare_requests;
+    struct serveri_native_request *r = native->spare_requests;
     if (r) {
         native->spare_requests = r->next;
         native->spare_request_count--;
@@ -54,7 +54,7 @@ static struct nodei_native_request *take_request(struct nodei_native *native)
     return r;
 }
 
-static void free_request(struct nodei_native_request *r)
+static void free_request(struct serveri_native_request *r)
 {
     base_arena_fini(&r->arena);
     base_buf_fini(&r->body);
@@ -63,10 +63,10 @@ static void free_request(struct nodei_native_request *r)
     free(r);
 }
 
-void nodei_request_pool_free(struct nodei_native *native)
+void serveri_request_pool_free(struct serveri_native *native)
 {
     while (native->spare_requests) {
-        struct nodei_native_request *r = native->spare_requests;
+        struct serveri_native_request *r = native->spare_requests;
         native->spare_requests = r->next;
         free_request(r);
     }
@@ -81,7 +81,7 @@ static void keep_or_free(struct base_buf *buf)
 }
 
 /* Takes back the result's buffers and releases the prepared statements and the schema. */
-static void unbind(struct nodei_native_request *r)
+static void unbind(struct serveri_native_request *r)
 {
     if (r->exec.result.rows.len_max) {
         r->rows = r->exec.result.rows;
@@ -90,9 +90,9 @@ static void unbind(struct nodei_native_request *r)
         keep_or_free(&r->paging_state);
     }
     r->exec.result = (struct cql_result){0};
-    nodei_prepared_release(r->entry);
+    serveri_prepared_release(r->entry);
     for (size_t i = 0; r->batch_entries && i < r->batch.statement_count; i++)
-        nodei_prepared_release(r->batch_entries[i]);
+        serveri_prepared_release(r->batch_entries[i]);
     if (r->schema)
         base_schema_release(r->schema);
     r->entry = NULL;
@@ -118,7 +118,7 @@ static void discard_done(struct nodei_long_job *job)
     free(BASE_CONTAINER(job, struct discarded, job));
 }
 
-static void discard(struct nodei_native_conn *conn, struct base_arena *arena)
+static void discard(struct serveri_native_conn *conn, struct base_arena *arena)
 {
     /* No job is submitted after the listener has closed. */
     struct discarded *d = conn->native->closed ? NULL : malloc(sizeof *d);
@@ -134,10 +134,10 @@ static void discard(struct nodei_native_conn *conn, struct base_arena *arena)
     base_arena_fini(arena);
 }
 
-void nodei_request_end(struct nodei_native_request *r)
+void serveri_request_end(struct serveri_native_request *r)
 {
-    struct nodei_native_conn *conn = r->conn;
-    struct nodei_native *native = conn->native;
+    struct serveri_native_conn *conn = r->conn;
+    struct serveri_native *native = conn->native;
     nodei_trace_end(r->client);
     if (r->client != &conn->client &&
         r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
@@ -150,9 +150,9 @@ void nodei_request_end(struct nodei_native_request *r)
     *(r->prev ? &r->prev->next : &conn->requests) = r->next;
     BASE_ASSERT(conn->request_count > 0);
     conn->request_count--;
-    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &r->counted, 0);
-    nodei_limits_charge(conn, NODEI_POOL_RESPONSES, &r->answer_counted, 0);
-    nodei_limits_admit(conn, -1);
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->counted, 0);
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->answer_counted, 0);
+    serveri_limits_admit(conn, -1);
     keep_or_free(&r->body);
     if (r->arena.size_bytes > LARGE_BYTES)
         discard(conn, &r->arena);
@@ -169,13 +169,13 @@ void nodei_request_end(struct nodei_native_request *r)
         free_request(r);
     }
     if (conn->closing && !conn->requests)
-        nodei_conn_dirty(conn);
-    nodei_conn_release(conn);
+        serveri_conn_dirty(conn);
+    serveri_conn_release(conn);
 }
 
 /* Binding. */
 
-static int prepare_text(struct nodei_native_request *r, struct base_slice text,
+static int prepare_text(struct serveri_native_request *r, struct base_slice text,
                         const struct cql_prepared **out, struct base_err *err)
 {
     struct node *node = r->conn->native->node;
@@ -194,8 +194,8 @@ static int prepare_text(struct nodei_native_request *r, struct base_slice text,
 }
 
 /* Puts named values in the order of the bind markers. */
-static int order_values(struct nodei_native_request *r, const struct cql_value **out, size_t *count,
-                        struct base_err *err)
+static int order_values(struct serveri_native_request *r, const struct cql_value **out,
+                        size_t *count, struct base_err *err)
 {
     const struct cql_query_options *o = &r->options;
     const struct cql_column_spec *specs;
@@ -220,23 +220,23 @@ static int order_values(struct nodei_native_request *r, const struct cql_value *
 
 /* Returns a reference to the statement `id`, or NULL if the client has to prepare it because it is
  * unknown or the client's metadata may be stale. */
-static struct nodei_prepared *find_prepared(const struct nodei_native_request *r,
-                                            struct base_slice id)
+static struct serveri_prepared *find_prepared(const struct serveri_native_request *r,
+                                              struct base_slice id)
 {
-    const struct nodei_native_conn *conn = r->conn;
-    struct nodei_native *native = conn->native;
-    struct nodei_prepared *entry = nodei_prepared_find(&native->prepared, native->node, id);
+    const struct serveri_native_conn *conn = r->conn;
+    struct serveri_native *native = conn->native;
+    struct serveri_prepared *entry = serveri_prepared_find(&native->prepared, native->node, id);
     /* From v5 on, the client sends the id of the result metadata that it has. */
     bool needs_columns = conn->version < 5 && r->options.skip_metadata;
-    if (!entry || nodei_prepared_known(&conn->known_prepared, entry, needs_columns))
+    if (!entry || serveri_prepared_known(&conn->known_prepared, entry, needs_columns))
         return entry;
-    nodei_prepared_release(entry);
+    serveri_prepared_release(entry);
     return NULL;
 }
 
 /* Looks up the prepared statements of an EXECUTE or BATCH. If one is missing, returns NOTFOUND and
  * sets *unprepared to its id, because UNPREPARED has no error code of its own. */
-static int find_entries(struct nodei_native_request *r, struct base_slice *unprepared,
+static int find_entries(struct serveri_native_request *r, struct base_slice *unprepared,
                         struct base_err *err)
 {
     if (r->opcode == CQL_OPCODE_EXECUTE) {
@@ -271,7 +271,7 @@ static int find_entries(struct nodei_native_request *r, struct base_slice *unpre
     return BASE_OK;
 }
 
-static int refuse_large(const struct nodei_native_request *r, size_t done, struct base_err *err)
+static int refuse_large(const struct serveri_native_request *r, size_t done, struct base_err *err)
 {
     size_t bytes = r->body.len + r->arena.size_bytes;
     if (r->alone)
@@ -286,7 +286,7 @@ static int refuse_large(const struct nodei_native_request *r, size_t done, struc
 }
 
 /* Parses and prepares the statements that were sent as text. */
-static int prepare_texts(struct nodei_native_request *r, struct base_err *err)
+static int prepare_texts(struct serveri_native_request *r, struct base_err *err)
 {
     int rc = BASE_OK;
     if (r->opcode == CQL_OPCODE_QUERY)
@@ -306,27 +306,27 @@ static int prepare_texts(struct nodei_native_request *r, struct base_err *err)
 static void on_done(struct cql_exec *exec);
 
 /* Charges the request's body, parsed statements and pending mutations to the request pool. */
-static void count_request(struct nodei_native_request *r)
+static void count_request(struct serveri_native_request *r)
 {
     size_t arena = r->arena.size_bytes > KEEP_BYTES ? r->arena.size_bytes : 0;
-    nodei_limits_charge(r->conn, NODEI_POOL_REQUESTS, &r->counted,
-                        r->body.len + NODEI_REQUEST_COST + arena);
+    serveri_limits_charge(r->conn, SERVERI_POOL_REQUESTS, &r->counted,
+                          r->body.len + SERVERI_REQUEST_COST + arena);
 }
 
 /* Charges the result after a row was added and returns true if it may grow further. Small results
  * are not charged. */
 static bool may_grow(struct cql_exec *exec)
 {
-    struct nodei_native_request *r = exec->ctx;
+    struct serveri_native_request *r = exec->ctx;
     size_t held = exec->result.rows.len + r->arena.size_bytes;
     held -= r->arena_at_start;
     if (held <= KEEP_BYTES || held == r->answer_counted)
         return true;
-    nodei_limits_charge(r->conn, NODEI_POOL_RESPONSES, &r->answer_counted, held);
-    return nodei_limits_can_respond(r->conn, 0);
+    serveri_limits_charge(r->conn, SERVERI_POOL_RESPONSES, &r->answer_counted, held);
+    return serveri_limits_can_respond(r->conn, 0);
 }
 
-static int fill_exec(struct nodei_native_request *r, struct base_err *err)
+static int fill_exec(struct serveri_native_request *r, struct base_err *err)
 {
     const struct cql_query_options *o = &r->options;
     r->exec = (struct cql_exec){
@@ -358,7 +358,7 @@ static int fill_exec(struct nodei_native_request *r, struct base_err *err)
 }
 
 /* Prepares the texts and starts execution. Any thread may call this if the ports allow it. */
-static int bind_and_start(struct nodei_native_request *r, enum cql_answer *answer,
+static int bind_and_start(struct serveri_native_request *r, enum cql_answer *answer,
                           struct base_err *err)
 {
     int rc = prepare_texts(r, err);
@@ -376,13 +376,13 @@ static int bind_and_start(struct nodei_native_request *r, enum cql_answer *answe
 
 /* Handles the outcome of bind_and_start(). If `rc` is an error, responds and ends the request.
  * Returns true if execution has already finished, with its result in r->exec. */
-static bool handle_start_result(struct nodei_native_request *r, int rc, enum cql_answer answer,
+static bool handle_start_result(struct serveri_native_request *r, int rc, enum cql_answer answer,
                                 const struct base_err *err)
 {
     if (rc != BASE_OK) {
         if (!r->conn->dead)
-            nodei_request_respond_error(r, rc, err, NULL);
-        nodei_request_end(r);
+            serveri_request_respond_error(r, rc, err, NULL);
+        serveri_request_end(r);
         return false;
     }
     count_request(r); /* now including parsed statements and mutations */
@@ -392,12 +392,12 @@ static bool handle_start_result(struct nodei_native_request *r, int rc, enum cql
 
 /* Long requests. */
 
-static void run_to_end(struct nodei_native_request *r, bool ended);
+static void run_to_end(struct serveri_native_request *r, bool ended);
 
 /* An offloaded request. It is allocated in the request's arena. */
 struct away {
     struct nodei_long_job job;
-    struct nodei_native_request *r;
+    struct serveri_native_request *r;
     struct nodei_client client; /* a copy of the connection's, with deferring ports */
     int rc;
     struct base_err err;
@@ -462,7 +462,7 @@ static void run_offloaded(struct nodei_long_job *job)
  * again. The first read, which the execution waits for, is woken last. */
 static void run_deferred(struct away *away)
 {
-    struct nodei_native_request *r = away->r;
+    struct serveri_native_request *r = away->r;
     struct cql_ports *ports = &away->client.ports;
     if (away->write) {
         if (ports->ops->write(ports, away->write) == CQL_DONE)
@@ -479,7 +479,7 @@ static void run_deferred(struct away *away)
             read->state = NULL;
         }
         if (cql_exec_cancel(&r->exec))
-            nodei_request_end(r);
+            serveri_request_end(r);
     } else {
         for (struct cql_read *read = away->reads, *next; read; read = next) {
             next = read->state;
@@ -492,7 +492,7 @@ static void run_deferred(struct away *away)
 static void finish_offloaded(struct nodei_long_job *job)
 {
     struct away *away = BASE_CONTAINER(job, struct away, job);
-    struct nodei_native_request *r = away->r;
+    struct serveri_native_request *r = away->r;
     int rc = away->rc;
     r->away = false;
     away->client.ports.ops = r->conn->client.ports.ops;
@@ -514,9 +514,9 @@ static struct cql_port_ops make_deferring_ops(const struct cql_port_ops *ops)
 }
 
 /* Submits the request to the offload thread. Returns false if it must run on the loop instead. */
-static bool offload_request(struct nodei_native_request *r)
+static bool offload_request(struct serveri_native_request *r)
 {
-    struct nodei_native_conn *conn = r->conn;
+    struct serveri_native_conn *conn = r->conn;
     struct {
         struct away away;
         struct cql_port_ops ops;
@@ -539,7 +539,7 @@ static bool offload_request(struct nodei_native_request *r)
 
 /* Binds and starts the request. Returns true if execution has already finished, with its result in
  * r->exec. Otherwise the request is pending or has failed and been freed. */
-static bool start_exec(struct nodei_native_request *r)
+static bool start_exec(struct serveri_native_request *r)
 {
     struct base_slice unprepared = {0};
     struct base_err err = {0};
@@ -547,16 +547,16 @@ static bool start_exec(struct nodei_native_request *r)
     int rc = find_entries(r, &unprepared, &err);
     if (rc == BASE_E_NOTFOUND && unprepared.data) {
         if (!r->conn->dead)
-            nodei_request_respond_unprepared(r, unprepared);
-        nodei_request_end(r);
+            serveri_request_respond_unprepared(r, unprepared);
+        serveri_request_end(r);
         return false;
     }
-    size_t room = r->counted + nodei_limits_get_remaining(r->conn),
-           most = r->conn->native->limits.share[NODEI_POOL_REQUESTS];
+    size_t room = r->counted + serveri_limits_get_remaining(r->conn),
+           most = r->conn->native->limits.share[SERVERI_POOL_REQUESTS];
     r->room = r->arena.size_bytes + (room < most ? room : most);
     /* The count includes this request and the reservation made while it was arriving. */
     r->alone = r->conn->address->use.admitted <= 1u + (r->conn->reserved > 0);
-    if (rc == BASE_OK && r->body.len >= NODEI_LONG_REQUEST && !r->client->trace &&
+    if (rc == BASE_OK && r->body.len >= SERVERI_LONG_REQUEST && !r->client->trace &&
         offload_request(r))
         return false;
     if (rc == BASE_OK)
@@ -566,12 +566,12 @@ static bool start_exec(struct nodei_native_request *r)
 
 /* Starts the request unless it has `ended`, retries it on STALE, and responds when it has
  * finished. */
-static void run_to_end(struct nodei_native_request *r, bool ended)
+static void run_to_end(struct serveri_native_request *r, bool ended)
 {
     while (ended || start_exec(r)) {
         if (r->exec.rc != BASE_E_STALE || r->tries++ >= TRIES_MAX || r->conn->dead) {
-            nodei_request_respond(r);
-            nodei_request_end(r);
+            serveri_request_respond(r);
+            serveri_request_end(r);
             return;
         }
         unbind(r);
@@ -581,22 +581,22 @@ static void run_to_end(struct nodei_native_request *r, bool ended)
 
 static void on_done(struct cql_exec *exec)
 {
-    struct nodei_native_request *r = exec->ctx;
+    struct serveri_native_request *r = exec->ctx;
     r->started = false;
     run_to_end(r, true);
 }
 
 /* Messages. */
 
-struct nodei_native_request *nodei_request_begin(struct nodei_native_conn *conn,
-                                                 const struct cql_message *m)
+struct serveri_native_request *serveri_request_begin(struct serveri_native_conn *conn,
+                                                     const struct cql_message *m)
 {
-    struct nodei_native *native = conn->native;
-    struct nodei_native_request *r = take_request(native);
+    struct serveri_native *native = conn->native;
+    struct serveri_native_request *r = take_request(native);
     if (!r || base_buf_put_slice(&r->body, m->body) != BASE_OK) {
         if (r)
             free_request(r);
-        nodei_conn_refuse_overloaded(conn, m->stream);
+        serveri_conn_refuse_overloaded(conn, m->stream);
         return NULL;
     }
     r->conn = conn;
@@ -615,12 +615,12 @@ struct nodei_native_request *nodei_request_begin(struct nodei_native_conn *conn,
     r->counted = r->answer_counted = 0;
     /* The memory that a long request needs is known only afterwards, so an estimate is charged
      * now. */
-    size_t grows = m->body.len < NODEI_LONG_REQUEST  ? 1
-                   : m->opcode == CQL_OPCODE_EXECUTE ? VALUES_GROW
-                                                     : TEXT_GROWS;
-    nodei_limits_charge(conn, NODEI_POOL_REQUESTS, &r->counted,
-                        m->body.len * grows + NODEI_REQUEST_COST);
-    nodei_limits_admit(conn, 1);
+    size_t grows = m->body.len < SERVERI_LONG_REQUEST ? 1
+                   : m->opcode == CQL_OPCODE_EXECUTE  ? VALUES_GROW
+                                                      : TEXT_GROWS;
+    serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->counted,
+                          m->body.len * grows + SERVERI_REQUEST_COST);
+    serveri_limits_admit(conn, 1);
     native->stats.requests++;
     r->prev = NULL;
     r->next = conn->requests;
@@ -631,7 +631,7 @@ struct nodei_native_request *nodei_request_begin(struct nodei_native_conn *conn,
     return r;
 }
 
-static int decode_request(struct nodei_native_request *r, struct base_err *err)
+static int decode_request(struct serveri_native_request *r, struct base_err *err)
 {
     struct base_slice body = base_buf_view(&r->body);
     uint8_t version = r->conn->version;
@@ -657,7 +657,7 @@ static int decode_request(struct nodei_native_request *r, struct base_err *err)
     }
 }
 
-int nodei_request_set_keyspace(struct nodei_native_request *r, struct base_err *err)
+int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err)
 {
     r->keyspace = r->options.keyspace;
     if (r->keyspace.data)
@@ -669,9 +669,9 @@ int nodei_request_set_keyspace(struct nodei_native_request *r, struct base_err *
 }
 
 /* Starts a trace on a private copy of the client, because a client holds only one trace. */
-static int begin_trace(struct nodei_native_request *r, struct base_err *err)
+static int begin_trace(struct serveri_native_request *r, struct base_err *err)
 {
-    struct nodei_native *native = r->conn->native;
+    struct serveri_native *native = r->conn->native;
     struct nodei_client *client = base_arena_alloc(&r->arena, sizeof *client);
     struct base_slice text = r->text;
     if (!client)
@@ -679,10 +679,11 @@ static int begin_trace(struct nodei_native_request *r, struct base_err *err)
     *client = r->conn->client;
     client->trace = NULL;
     if (r->opcode == CQL_OPCODE_EXECUTE) {
-        struct nodei_prepared *entry = nodei_prepared_find(&native->prepared, native->node, r->id);
+        struct serveri_prepared *entry =
+            serveri_prepared_find(&native->prepared, native->node, r->id);
         if (entry && base_arena_copy(&r->arena, entry->text, &text) != BASE_OK)
             text = (struct base_slice){0};
-        nodei_prepared_release(entry);
+        serveri_prepared_release(entry);
     } else if (r->opcode == CQL_OPCODE_BATCH) {
         text = BASE_SLICE_LIT("BATCH");
     }
@@ -701,7 +702,7 @@ static int begin_trace(struct nodei_native_request *r, struct base_err *err)
 
 /* Traces the request because the client set the tracing flag (`asked`), sent an OpenTelemetry
  * `parent` span, or both. */
-static void trace_request(struct nodei_native_request *r, bool asked,
+static void trace_request(struct serveri_native_request *r, bool asked,
                           const struct nodei_span_parent *parent)
 {
     struct base_err err = {0};
@@ -716,7 +717,7 @@ static void trace_request(struct nodei_native_request *r, bool asked,
 }
 
 /* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */
-static int take_payload(struct nodei_native_conn *conn, struct cql_message *m, bool *has_parent,
+static int take_payload(struct serveri_native_conn *conn, struct cql_message *m, bool *has_parent,
                         struct nodei_span_parent *parent, struct base_err *err)
 {
     struct base_arena scratch;
@@ -734,37 +735,37 @@ static int take_payload(struct nodei_native_conn *conn, struct cql_message *m, b
     return rc;
 }
 
-void nodei_request_handle(struct nodei_native_conn *conn, struct cql_message *m)
+void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *m)
 {
     struct nodei_span_parent parent;
     bool has_parent;
     struct base_err err = {0};
     int rc = take_payload(conn, m, &has_parent, &parent, &err);
     if (rc != BASE_OK) {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
     if (m->opcode == CQL_OPCODE_PREPARE) {
-        nodei_prepare_handle(conn, m);
+        serveri_prepare_handle(conn, m);
         return;
     }
     if (m->opcode != CQL_OPCODE_QUERY && m->opcode != CQL_OPCODE_EXECUTE &&
         m->opcode != CQL_OPCODE_BATCH) {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "Unknown opcode %u",
-                                m->opcode);
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "Unknown opcode %u",
+                                  m->opcode);
         return;
     }
-    struct nodei_native_request *r = nodei_request_begin(conn, m);
+    struct serveri_native_request *r = serveri_request_begin(conn, m);
     if (!r)
         return;
     rc = decode_request(r, &err);
     if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
-        rc = nodei_request_set_keyspace(r, &err);
+        rc = serveri_request_set_keyspace(r, &err);
     if (rc != BASE_OK) {
-        nodei_conn_respond_code(conn, m->stream,
-                                rc == BASE_E_INVALID ? CQL_ERROR_PROTOCOL : CQL_ERROR_OVERLOADED,
-                                "%s", err.text);
-        nodei_request_end(r);
+        serveri_conn_respond_code(conn, m->stream,
+                                  rc == BASE_E_INVALID ? CQL_ERROR_PROTOCOL : CQL_ERROR_OVERLOADED,
+                                  "%s", err.text);
+        serveri_request_end(r);
         return;
     }
     if (m->flags & CQL_FLAG_TRACING || has_parent)
@@ -772,12 +773,12 @@ void nodei_request_handle(struct nodei_native_conn *conn, struct cql_message *m)
     run_to_end(r, false);
 }
 
-void nodei_requests_abandon(struct nodei_native_conn *conn)
+void serveri_requests_abandon(struct serveri_native_conn *conn)
 {
-    struct nodei_native_request *next;
-    for (struct nodei_native_request *r = conn->requests; r; r = next) {
+    struct serveri_native_request *next;
+    for (struct serveri_native_request *r = conn->requests; r; r = next) {
         next = r->next;
         if (r->started && cql_exec_cancel(&r->exec))
-            nodei_request_end(r);
+            serveri_request_end(r);
     }
 }

@@ -7,7 +7,7 @@
 
 /* Adds the keyspace and table name to an ALREADY_EXISTS error. The protocol defines this code only
  * for keyspaces and tables, so other objects get INVALID. */
-static void name_what_exists(const struct nodei_native_request *r, struct cql_error *error)
+static void name_what_exists(const struct serveri_native_request *r, struct cql_error *error)
 {
     const struct cql_statement *s = r->prepared ? cql_prepared_statement(r->prepared) : NULL;
     if (error->code != CQL_ERROR_ALREADY_EXISTS)
@@ -22,18 +22,18 @@ static void name_what_exists(const struct nodei_native_request *r, struct cql_er
     }
 }
 
-void nodei_request_respond_error(struct nodei_native_request *r, int rc, const struct base_err *err,
-                                 const struct cql_outcome *outcome)
+void serveri_request_respond_error(struct serveri_native_request *r, int rc,
+                                   const struct base_err *err, const struct cql_outcome *outcome)
 {
     struct cql_error error;
     struct base_slice types[CQL_FAILED_TYPES_MAX];
     cql_error_make(rc, err, outcome, &error);
     name_what_exists(r, &error);
     cql_error_name_function(err, types, &error);
-    nodei_conn_respond_error(r->conn, r->stream, &error);
+    serveri_conn_respond_error(r->conn, r->stream, &error);
 }
 
-void nodei_request_respond_unprepared(struct nodei_native_request *r, struct base_slice id)
+void serveri_request_respond_unprepared(struct serveri_native_request *r, struct base_slice id)
 {
     char hex[2 * BASE_DIGEST_LEN + 1] = "", text[128];
     for (size_t i = 0; i < id.len && i < BASE_DIGEST_LEN; i++)
@@ -41,11 +41,11 @@ void nodei_request_respond_unprepared(struct nodei_native_request *r, struct bas
     snprintf(text, sizeof text, "Prepared query with ID %s not found", hex);
     const struct cql_error error = {
         .code = CQL_ERROR_UNPREPARED, .message = base_slice_str(text), .id = id};
-    nodei_conn_respond_error(r->conn, r->stream, &error);
+    serveri_conn_respond_error(r->conn, r->stream, &error);
 }
 
 /* Decides whether the result metadata is skipped, sent, or sent with a new metadata id. */
-static struct cql_rows_options rows_options(const struct nodei_native_request *r)
+static struct cql_rows_options rows_options(const struct serveri_native_request *r)
 {
     struct cql_rows_options options = {.skip_metadata = r->options.skip_metadata};
     const struct cql_column_spec *columns;
@@ -62,7 +62,7 @@ static struct cql_rows_options rows_options(const struct nodei_native_request *r
     return options;
 }
 
-static int put_prefix(struct nodei_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
+static int put_prefix(struct serveri_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
 {
     const struct cql_exec *exec = &r->exec;
     *prefix = (struct cql_prefix){.has_tracing_id = r->has_tracing_id, .tracing_id = r->tracing_id};
@@ -80,7 +80,7 @@ static int put_prefix(struct nodei_native_request *r, uint8_t *flags, struct cql
     return BASE_OK;
 }
 
-static int put_response(struct nodei_native_request *r)
+static int put_response(struct serveri_native_request *r)
 {
     struct cql_wire_out *out = &r->conn->out;
     const struct cql_rows_options options = rows_options(r);
@@ -101,18 +101,18 @@ static int put_response(struct nodei_native_request *r)
     return cql_wire_end(out);
 }
 
-void nodei_request_respond(struct nodei_native_request *r)
+void serveri_request_respond(struct serveri_native_request *r)
 {
     const struct cql_exec *exec = &r->exec;
     if (r->conn->dead)
         return;
     if (exec->rc != BASE_OK) {
-        nodei_request_respond_error(r, exec->rc, &exec->err, &exec->outcome);
+        serveri_request_respond_error(r, exec->rc, &exec->err, &exec->outcome);
         return;
     }
-    nodei_conn_borrow_out(r->conn);
+    serveri_conn_borrow_out(r->conn);
     int rc = put_response(r);
     if (rc != BASE_OK)
-        nodei_request_respond_error(r, rc, NULL, NULL);
-    nodei_conn_dirty(r->conn);
+        serveri_request_respond_error(r, rc, NULL, NULL);
+    serveri_conn_dirty(r->conn);
 }

@@ -17,15 +17,15 @@
 
 static const char authenticator_class[] = "org.apache.cassandra.auth.PasswordAuthenticator";
 
-static void protocol_error(struct nodei_native_conn *conn, const struct cql_message *m,
+static void protocol_error(struct serveri_native_conn *conn, const struct cql_message *m,
                            const char *text)
 {
-    nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", text);
+    serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", text);
 }
 
 /* OPTIONS. */
 
-static void handle_options(struct nodei_native_conn *conn, const struct cql_message *m)
+static void handle_options(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     static const struct base_slice cql[] = {{(const uint8_t *)"3.4.7", 5}},
                                    compressions[] = {{(const uint8_t *)"lz4", 3},
@@ -42,15 +42,15 @@ static void handle_options(struct nodei_native_conn *conn, const struct cql_mess
     struct base_buf body;
     base_buf_init(&body, 4096);
     if (cql_wire_put_multimap(&body, entries, BASE_COUNT(entries)) == BASE_OK)
-        nodei_conn_respond(conn, CQL_OPCODE_SUPPORTED, m->stream, base_buf_view(&body));
+        serveri_conn_respond(conn, CQL_OPCODE_SUPPORTED, m->stream, base_buf_view(&body));
     else
-        nodei_conn_end(conn);
+        serveri_conn_end(conn);
     base_buf_fini(&body);
 }
 
 /* STARTUP. */
 
-static bool set_compression(struct nodei_native_conn *conn, const struct cql_message *m,
+static bool set_compression(struct serveri_native_conn *conn, const struct cql_message *m,
                             struct base_slice name)
 {
     enum cql_wire_compression compression;
@@ -61,9 +61,9 @@ static bool set_compression(struct nodei_native_conn *conn, const struct cql_mes
     } else if (base_slice_equal_nocase(name, BASE_SLICE_LIT("snappy")) && conn->version < 5) {
         compression = CQL_WIRE_SNAPPY;
     } else {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                "Unknown or unsupported compression algorithm: %.*s",
-                                (int)(name.len < 64 ? name.len : 64), (const char *)name.data);
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
+                                  "Unknown or unsupported compression algorithm: %.*s",
+                                  (int)(name.len < 64 ? name.len : 64), (const char *)name.data);
         return false;
     }
     conn->in.compression = compression;
@@ -83,7 +83,7 @@ static char *copy_short(struct base_slice s)
     return s.data && s.len ? strndup((const char *)s.data, s.len < 128 ? s.len : 128) : NULL;
 }
 
-static void respond_to_startup(struct nodei_native_conn *conn, const struct cql_message *m)
+static void respond_to_startup(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     struct base_buf body;
     base_buf_init(&body, 256);
@@ -91,14 +91,14 @@ static void respond_to_startup(struct nodei_native_conn *conn, const struct cql_
     enum cql_wire_compression compression = conn->out.compression;
     conn->out.compression = CQL_WIRE_PLAIN;
     if (!nodei_auth_is_required(conn->native->node)) {
-        conn->stage = NODEI_NATIVE_READY;
-        nodei_conn_limit_messages(conn);
-        nodei_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
+        conn->stage = SERVERI_NATIVE_READY;
+        serveri_conn_limit_messages(conn);
+        serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
     } else if (cql_wire_put_string(&body, base_slice_str(authenticator_class)) == BASE_OK) {
-        conn->stage = NODEI_NATIVE_AUTHENTICATING;
-        nodei_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, m->stream, base_buf_view(&body));
+        conn->stage = SERVERI_NATIVE_AUTHENTICATING;
+        serveri_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, m->stream, base_buf_view(&body));
     } else {
-        nodei_conn_end(conn);
+        serveri_conn_end(conn);
     }
     conn->out.compression = compression;
     conn->in.version = conn->version;
@@ -106,13 +106,13 @@ static void respond_to_startup(struct nodei_native_conn *conn, const struct cql_
     base_buf_fini(&body);
 }
 
-static void handle_startup(struct nodei_native_conn *conn, const struct cql_message *m)
+static void handle_startup(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     struct base_arena arena;
     struct base_reader r = base_reader(m->body);
     struct cql_wire_pair *pairs;
     size_t count;
-    if (conn->stage != NODEI_NATIVE_NEW) {
+    if (conn->stage != SERVERI_NATIVE_NEW) {
         protocol_error(conn, m,
                        "Unexpected message STARTUP, the connection is initialized already");
         return;
@@ -128,11 +128,11 @@ static void handle_startup(struct nodei_native_conn *conn, const struct cql_mess
         goto out;
     }
     if (!version_is_supported(version)) {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
-                                "CQL version %.*s is not supported by the binary protocol "
-                                "(supported version are >= 3.0.0)",
-                                (int)(version.len < 32 ? version.len : 32),
-                                (const char *)version.data);
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_PROTOCOL,
+                                  "CQL version %.*s is not supported by the binary protocol "
+                                  "(supported version are >= 3.0.0)",
+                                  (int)(version.len < 32 ? version.len : 32),
+                                  (const char *)version.data);
         goto out;
     }
     if (!set_compression(conn, m, cql_wire_map_get(pairs, count, "COMPRESSION")))
@@ -150,7 +150,7 @@ out:
 
 struct login {
     struct nodei_login login;
-    struct nodei_native_conn *conn;
+    struct serveri_native_conn *conn;
     int16_t stream;
 };
 
@@ -158,18 +158,18 @@ struct login {
  * the requests in progress. */
 static void end_connection(void *ctx)
 {
-    struct nodei_native_conn *conn = ctx;
+    struct serveri_native_conn *conn = ctx;
     base_logf(conn->native->node->log, BASE_LOG_DEBUG,
               "closing the connection of %s because its role was dropped or disabled",
               conn->client.address);
     conn->registered = 0;
-    nodei_conn_end(conn);
+    serveri_conn_end(conn);
 }
 
 static void login_done(struct nodei_login *ended)
 {
     struct login *l = BASE_CONTAINER(ended, struct login, login);
-    struct nodei_native_conn *conn = l->conn;
+    struct serveri_native_conn *conn = l->conn;
     BASE_ASSERT(conn->login == ended);
     conn->login = NULL;
     conn->client.principal = ended->principal;
@@ -177,19 +177,19 @@ static void login_done(struct nodei_login *ended)
         static const uint8_t no_token[4] = {0xff, 0xff, 0xff, 0xff};
         ended->principal->ended = end_connection;
         ended->principal->ctx = conn;
-        conn->stage = NODEI_NATIVE_READY;
-        nodei_conn_limit_messages(conn);
-        nodei_conn_respond(conn, CQL_OPCODE_AUTH_SUCCESS, l->stream,
-                           base_slice(no_token, sizeof no_token));
+        conn->stage = SERVERI_NATIVE_READY;
+        serveri_conn_limit_messages(conn);
+        serveri_conn_respond(conn, CQL_OPCODE_AUTH_SUCCESS, l->stream,
+                             base_slice(no_token, sizeof no_token));
     } else if (!conn->dead) {
         bool overloaded = ended->rc == BASE_E_OVERLOADED || ended->rc == BASE_E_NOMEM;
-        nodei_conn_respond_code(conn, l->stream,
-                                overloaded ? CQL_ERROR_OVERLOADED : CQL_ERROR_CREDENTIALS, "%s",
-                                ended->err.text);
-        nodei_conn_end(conn);
+        serveri_conn_respond_code(conn, l->stream,
+                                  overloaded ? CQL_ERROR_OVERLOADED : CQL_ERROR_CREDENTIALS, "%s",
+                                  ended->err.text);
+        serveri_conn_end(conn);
     }
     free(l);
-    nodei_conn_release(conn);
+    serveri_conn_release(conn);
 }
 
 /* Parses a SASL PLAIN token, which is [authorization id] NUL user NUL password. On failure, returns
@@ -219,19 +219,19 @@ static bool take_credentials(struct base_slice token, struct nodei_login *login,
     return true;
 }
 
-static void handle_auth_response(struct nodei_native_conn *conn, const struct cql_message *m)
+static void handle_auth_response(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     struct base_reader r = base_reader(m->body);
     struct base_slice token;
     const char *fault = "No credentials";
     bool is_null;
-    if (conn->stage != NODEI_NATIVE_AUTHENTICATING || conn->login) {
+    if (conn->stage != SERVERI_NATIVE_AUTHENTICATING || conn->login) {
         protocol_error(conn, m, "Unexpected message AUTH_RESPONSE, nobody asked");
         return;
     }
     struct login *l = calloc(1, sizeof *l);
     if (!l) {
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED, "out of memory");
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED, "out of memory");
         return;
     }
     bool taken =
@@ -242,8 +242,8 @@ static void handle_auth_response(struct nodei_native_conn *conn, const struct cq
     if (!taken) {
         nodei_login_report_failure(conn->native->node, NODEI_LOGIN_NATIVE, conn->client.address,
                                    l->login.user, fault);
-        nodei_conn_respond_code(conn, m->stream, CQL_ERROR_CREDENTIALS, "%s", fault);
-        nodei_conn_end(conn);
+        serveri_conn_respond_code(conn, m->stream, CQL_ERROR_CREDENTIALS, "%s", fault);
+        serveri_conn_end(conn);
         explicit_bzero(l, sizeof *l);
         free(l);
         return;
@@ -260,7 +260,7 @@ static void handle_auth_response(struct nodei_native_conn *conn, const struct cq
 
 /* REGISTER. */
 
-static void handle_register(struct nodei_native_conn *conn, const struct cql_message *m)
+static void handle_register(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     struct base_arena arena;
     struct base_reader r = base_reader(m->body);
@@ -277,19 +277,19 @@ static void handle_register(struct nodei_native_conn *conn, const struct cql_mes
         if (ok)
             kinds |= (uint8_t)(1u << kind);
         else
-            nodei_conn_respond_code(
+            serveri_conn_respond_code(
                 conn, m->stream, CQL_ERROR_PROTOCOL, "Invalid value '%.*s' for Event.Type",
                 (int)(names[i].len < 64 ? names[i].len : 64), (const char *)names[i].data);
     }
     if (ok) {
         conn->registered |= kinds;
-        nodei_events_publish(conn->native);
-        nodei_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
+        serveri_events_publish(conn->native);
+        serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
     }
     base_arena_fini(&arena);
 }
 
-bool nodei_startup_handle(struct nodei_native_conn *conn, const struct cql_message *m)
+bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_message *m)
 {
     switch (m->opcode) {
     case CQL_OPCODE_OPTIONS:
@@ -304,11 +304,11 @@ bool nodei_startup_handle(struct nodei_native_conn *conn, const struct cql_messa
     default:
         break;
     }
-    if (conn->stage != NODEI_NATIVE_READY) {
-        nodei_conn_respond_code(
+    if (conn->stage != SERVERI_NATIVE_READY) {
+        serveri_conn_respond_code(
             conn, m->stream, CQL_ERROR_PROTOCOL, "Unexpected message of opcode %u, expecting %s",
-            m->opcode, conn->stage == NODEI_NATIVE_NEW ? "STARTUP or OPTIONS" : "AUTH_RESPONSE");
-        nodei_conn_end(conn);
+            m->opcode, conn->stage == SERVERI_NATIVE_NEW ? "STARTUP or OPTIONS" : "AUTH_RESPONSE");
+        serveri_conn_end(conn);
         return true;
     }
     if (m->opcode != CQL_OPCODE_REGISTER)

@@ -45,7 +45,7 @@ static int print(void *ctx, struct base_slice line)
 static int tool(const char *command, const char *path, bool as_json)
 {
     base_buf_reset(&text);
-    int rc = node_sstable_command(command, path, as_json, print, NULL, &fixture.err);
+    int rc = tools_sstable_command(command, path, as_json, print, NULL, &fixture.err);
     OK(base_buf_put_u8(&text, 0));
     text.len--;
     return rc;
@@ -156,7 +156,7 @@ static char *file_like(const char *pattern)
 static int inspect(const char *path, bool as_json)
 {
     base_buf_reset(&text);
-    int rc = node_inspect(path, as_json, print, NULL, &fixture.err);
+    int rc = tools_inspect(path, as_json, print, NULL, &fixture.err);
     OK(base_buf_put_u8(&text, 0));
     text.len--;
     return rc;

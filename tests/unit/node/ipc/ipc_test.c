@@ -172,7 +172,7 @@ static int act(char what)
         fixture_find_table();
         return base_table_column(fixture.table, BASE_SLICE_LIT("wind")) != NULL;
     case 'y':
-        return nodei_share_request_takeover(fixture.node, &fixture.err);
+        return nodei_ipc_request_takeover(fixture.node, &fixture.err);
     case 'i':
         return insert_contested();
     case 'm':
@@ -540,7 +540,7 @@ static void *leave_later(void *ctx)
  * channel. */
 START_TEST(requests_wait_for_a_free_channel)
 {
-    const struct nodei_handshake greeting = {NODEI_HANDSHAKE_MAGIC, NODEI_SHARE_VERSION, 0, 0, 0};
+    const struct nodei_handshake greeting = {NODEI_HANDSHAKE_MAGIC, NODEI_IPC_VERSION, 0, 0, 0};
     struct nodei_handshake answer;
     struct base_read cmd = BASE_READ_INIT;
     pthread_t thread;
@@ -571,7 +571,7 @@ START_TEST(bad_handshakes_do_not_affect_others)
     char text[1000] = "";
     int silent[20];
     own();
-    struct nodei_handshake greeting = {NODEI_HANDSHAKE_MAGIC, NODEI_SHARE_VERSION + 1, 0, 0, 0};
+    struct nodei_handshake greeting = {NODEI_HANDSHAKE_MAGIC, NODEI_IPC_VERSION + 1, 0, 0, 0};
     int fd = connect_raw();
     ck_assert_int_eq(write(fd, &greeting, sizeof greeting), sizeof greeting);
     ck_assert_int_eq(recv(fd, &greeting, sizeof greeting, MSG_WAITALL), sizeof greeting);

@@ -154,7 +154,7 @@ static int gather_text(void *ctx, struct base_slice bytes)
 static int verify(void)
 {
     base_buf_reset(&text);
-    int rc = node_sstable_command("verify", fixture.dir, false, gather_text, &text, &fixture.err);
+    int rc = tools_sstable_command("verify", fixture.dir, false, gather_text, &text, &fixture.err);
     OK(base_buf_put_u8(&text, 0));
     return rc;
 }

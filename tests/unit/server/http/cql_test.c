@@ -24,7 +24,7 @@ static void teardown(void)
 static int post(const char *body)
 {
     base_buf_reset(&json);
-    return nodei_http_cql(fixture.node, NULL, base_slice_str(body), &json, &fixture.err);
+    return serveri_http_cql(fixture.node, NULL, base_slice_str(body), &json, &fixture.err);
 }
 
 static const char *answer(const char *body)

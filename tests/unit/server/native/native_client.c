@@ -25,17 +25,17 @@ static void ask_port(void *ctx, struct repl *repl)
 {
     struct asked_port *asked = ctx;
     (void)repl;
-    if (nodei_native_get_state(asked->node->cluster))
-        asked->port = nodei_native_port(nodei_native_get_state(asked->node->cluster));
+    if (serveri_native_get_state(asked->node->cluster))
+        asked->port = serveri_native_port(serveri_native_get_state(asked->node->cluster));
 }
 
 static void count_held(void *ctx, struct repl *repl)
 {
     size_t *count = ctx;
-    const struct nodei_native *native = nodei_native_get_state(daemons[*count].node->cluster);
+    const struct serveri_native *native = serveri_native_get_state(daemons[*count].node->cluster);
     (void)repl;
-    *count = native ? native->limits.use.held[NODEI_POOL_REQUESTS] +
-                          native->limits.use.held[NODEI_POOL_RESPONSES]
+    *count = native ? native->limits.use.held[SERVERI_POOL_REQUESTS] +
+                          native->limits.use.held[SERVERI_POOL_RESPONSES]
                     : 0;
 }
 

@@ -101,11 +101,11 @@ static void answer_and_close(void *ctx, struct repl *repl)
     struct nodei_cluster *cluster = daemons[0].node->cluster;
     (void)ctx;
     (void)repl;
-    ck_assert(nodei_native_get_state(cluster) && nodei_native_get_state(cluster)->conns);
+    ck_assert(serveri_native_get_state(cluster) && serveri_native_get_state(cluster)->conns);
     cluster->serves_clients = false;
-    nodei_conn_respond(nodei_native_get_state(cluster)->conns, CQL_OPCODE_READY, 7,
-                       (struct base_slice){0});
-    nodei_native_service.close(cluster);
+    serveri_conn_respond(serveri_native_get_state(cluster)->conns, CQL_OPCODE_READY, 7,
+                         (struct base_slice){0});
+    serveri_native_service.close(cluster);
 }
 
 START_TEST(last_response_is_sent_before_close)

@@ -24,11 +24,11 @@ struct held {
 
 static void look(void *ctx, struct repl *repl)
 {
-    const struct nodei_native *native = nodei_native_get_state(daemons[0].node->cluster);
+    const struct serveri_native *native = serveri_native_get_state(daemons[0].node->cluster);
     (void)repl;
     *(struct held *)ctx =
-        (struct held){native->limits.use.held[NODEI_POOL_REQUESTS],
-                      native->limits.use.held[NODEI_POOL_RESPONSES], (size_t)native->stats.paused,
+        (struct held){native->limits.use.held[SERVERI_POOL_REQUESTS],
+                      native->limits.use.held[SERVERI_POOL_RESPONSES], (size_t)native->stats.paused,
                       native->limits.address_count, (size_t)native->stats.connections_timed_out};
 }
 
@@ -282,7 +282,7 @@ END_TEST
 static void set_wait_limit(void *ctx, struct repl *repl)
 {
     (void)repl;
-    nodei_native_get_state(daemons[0].node->cluster)->wait_limit_ns = *(uint64_t *)ctx;
+    serveri_native_get_state(daemons[0].node->cluster)->wait_limit_ns = *(uint64_t *)ctx;
 }
 
 /* A client cannot keep its connection forever by reading very slowly. */
@@ -313,11 +313,11 @@ END_TEST
 
 static void push_events(void *ctx, struct repl *repl)
 {
-    struct nodei_native *native = nodei_native_get_state(daemons[0].node->cluster);
+    struct serveri_native *native = serveri_native_get_state(daemons[0].node->cluster);
     static const uint8_t event[1000];
     (void)repl;
     for (int i = 0; i < 64 && native->conns; i++)
-        nodei_conn_push(native->conns, base_slice(event, sizeof event));
+        serveri_conn_push(native->conns, base_slice(event, sizeof event));
     *(bool *)ctx = !native->conns || native->conns->closing;
 }
 
@@ -430,7 +430,7 @@ static enum cql_answer count_transaction(struct cql_ports *ports, struct cql_tra
 static void watch_transactions(void *ctx, struct repl *repl)
 {
     static struct cql_port_ops ops;
-    struct nodei_native_conn *conn = nodei_native_get_state(daemons[0].node->cluster)->conns;
+    struct serveri_native_conn *conn = serveri_native_get_state(daemons[0].node->cluster)->conns;
     (void)ctx;
     (void)repl;
     loop_thread = pthread_self();
@@ -443,7 +443,7 @@ static void watch_transactions(void *ctx, struct repl *repl)
 /* A long transaction is evaluated on another thread, but only the loop may use replication. */
 START_TEST(a_long_transaction)
 {
-    static char text[NODEI_LONG_REQUEST + 100];
+    static char text[SERVERI_LONG_REQUEST + 100];
     daemons_setup();
     daemon_open(0, NULL);
     daemons_settle(1);
@@ -454,7 +454,7 @@ START_TEST(a_long_transaction)
     OK(nodei_on_loop(daemons[0].node, watch_transactions, NULL, &fixture.err));
     snprintf(text, sizeof text,
              "BEGIN TRANSACTION UPDATE lab.x SET v = 2 WHERE k = 1; %*s COMMIT TRANSACTION",
-             (int)NODEI_LONG_REQUEST, "");
+             (int)SERVERI_LONG_REQUEST, "");
     client_query(&c, text);
     ck_assert_int_eq(transactions_on_loop, 1);
     client_query(&c, "SELECT v FROM lab.x WHERE k = 1");
@@ -472,7 +472,7 @@ static bool has(const uint8_t *bytes, size_t len, const char *text)
 
 static void look_for_password(void *ctx, struct repl *repl)
 {
-    const struct nodei_native *native = nodei_native_get_state(daemons[0].node->cluster);
+    const struct serveri_native *native = serveri_native_get_state(daemons[0].node->cluster);
     const struct base_buf *bufs[] = {&native->receive, &native->spare_assembly,
                                      &native->spare_plain};
     (void)repl;
@@ -528,7 +528,7 @@ END_TEST
 static void count_conns(void *ctx, struct repl *repl)
 {
     (void)repl;
-    *(size_t *)ctx = nodei_native_get_state(daemons[0].node->cluster)->conn_count;
+    *(size_t *)ctx = serveri_native_get_state(daemons[0].node->cluster)->conn_count;
 }
 
 static size_t conn_count(void)

@@ -370,12 +370,12 @@ struct kept {
 
 static void look_at_prepared(void *ctx, struct repl *repl)
 {
-    const struct nodei_prepared_cache *cache =
-        &nodei_native_get_state(daemons[0].node->cluster)->prepared;
+    const struct serveri_prepared_cache *cache =
+        &serveri_native_get_state(daemons[0].node->cluster)->prepared;
     struct kept *kept = ctx;
     (void)repl;
     *kept = (struct kept){.statements = cache->count, .bytes = cache->size_bytes};
-    for (const struct nodei_prepared *p = cache->newest; p; p = p->older) {
+    for (const struct serveri_prepared *p = cache->newest; p; p = p->older) {
         kept->prepared += p->prepared || p->schema || p->arena.size_bytes;
         kept->bytes -= p->size_bytes;
     }
