@@ -1,10 +1,11 @@
 /* Subrange digests, which locate a digest mismatch during anti-entropy repair. The page's token
- * range is split into BASE_PAGE_SUBRANGES subranges, and every replica returns a digest of each. The
- * first subrange that differs is split again, until little data is left. One differing row among
- * many thus costs a few small messages and one page of its neighbours. This serves the purpose of
- * Cassandra's Merkle trees, but the hashes are computed on demand.
+ * range is split into BASE_PAGE_SUBRANGES subranges, and every replica returns a digest of each.
+ * The first subrange that differs is split again, until little data is left. One differing row
+ * among many thus costs a few small messages and one page of its neighbours. This serves the
+ * purpose of Cassandra's Merkle trees, but the hashes are computed on demand.
  *
- * The digests are computed from page bytes (base/page/page.h), so equal pages have equal digests. */
+ * The digests are computed from page bytes (base/page/page.h), so equal pages have equal
+ * digests. */
 #include "base/type/key.h"
 #include "replication/read/read_private.h"
 

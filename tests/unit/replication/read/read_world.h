@@ -1,6 +1,6 @@
-/* Fixture for coordinated read tests: a few nodes with in-memory stores (tests/unit/base/page/read_lib.h) and a network
- * whose faults the test scripts. There is no gossip; the test sets liveness. Simulated time jumps
- * to the next due event. */
+/* Fixture for coordinated read tests: a few nodes with in-memory stores
+ * (tests/unit/base/page/read_lib.h) and a network whose faults the test scripts. There is no
+ * gossip; the test sets liveness. Simulated time jumps to the next due event. */
 #ifndef TESTS_UNIT_REPLICATION_READ_READ_WORLD_H
 #define TESTS_UNIT_REPLICATION_READ_READ_WORLD_H
 
