@@ -17,6 +17,11 @@ libbase_la_SOURCES = \
 	base/compress.h \
 	base/consistency.c \
 	base/consistency.h \
+	base/container/arena_array.h \
+	base/container/hash_table.c \
+	base/container/hash_table.h \
+	base/container/timer_heap.c \
+	base/container/timer_heap.h \
 	base/health/degraded.c \
 	base/health/degraded.h \
 	base/digest.c \
@@ -118,6 +123,7 @@ libbase_la_SOURCES = \
 EXTRA_DIST += \
 	base/README.md \
 	base/gdb.py \
+	base/container/README.md \
 	base/timestamp/README.md \
 	base/page/README.md \
 	base/row/README.md \

@@ -60,6 +60,8 @@ static uint8_t *grow_in_arena(struct base_buf *buf, size_t cap)
 
 int base_array_grow(void **items, size_t *cap, size_t count, size_t item_size)
 {
+    if (count > PTRDIFF_MAX / 2 / item_size)
+        return BASE_E_NOMEM;
     size_t larger = count < 32 ? 64 : 2 * count;
     void *moved = realloc(*items, larger * item_size);
     if (!moved)

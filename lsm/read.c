@@ -123,14 +123,8 @@ static int stream_reserve(struct lsmi_read *s, size_t memtables, size_t sstables
         storage_reserve((void ***)&s->memtables, &s->memtable_cap, memtables,
                         sizeof **s->memtables) &&
         storage_reserve((void ***)&s->sstables, &s->sstable_cap, sstables, sizeof **s->sstables);
-    if (ok && sources > s->source_cap) {
-        struct base_source **larger = realloc(s->sources, sources * sizeof *larger);
-        ok = larger != NULL;
-        if (ok) {
-            s->sources = larger;
-            s->source_cap = sources;
-        }
-    }
+    ok = ok && base_array_reserve((void **)&s->sources, &s->source_cap, sources,
+                                  sizeof *s->sources) == BASE_OK;
     return ok ? BASE_OK : base_err_no_memory(err, "read");
 }
 

@@ -38,7 +38,7 @@ struct lsmi_index_read {
     struct base_read sub;
     struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
     struct base_range *ranges;
-    size_t range_count, range_cap;
+    size_t range_count, range_cap, offset_cap;
     size_t *offsets; /* offset and length in `keys`, two entries per range */
     bool in_partition;
     bool whole; /* the whole partition is read */
@@ -295,18 +295,12 @@ static bool in_slices(const struct base_slices *slices, struct base_slice ckey)
 
 static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
 {
-    if (r->range_count == r->range_cap) {
-        size_t cap = r->range_cap ? r->range_cap * 2 : ROWS;
-        struct base_range *ranges = realloc(r->ranges, cap * sizeof *ranges);
-        if (ranges)
-            r->ranges = ranges;
-        size_t *offsets = realloc(r->offsets, 2 * cap * sizeof *offsets);
-        if (offsets)
-            r->offsets = offsets;
-        if (!ranges || !offsets)
-            return false;
-        r->range_cap = cap;
-    }
+    const size_t count = r->range_count + 1;
+    if (base_array_reserve((void **)&r->ranges, &r->range_cap, count, sizeof *r->ranges) !=
+            BASE_OK ||
+        base_array_reserve((void **)&r->offsets, &r->offset_cap, 2 * count, sizeof *r->offsets) !=
+            BASE_OK)
+        return false;
     r->offsets[2 * r->range_count] = r->keys.len;
     r->offsets[2 * r->range_count + 1] = ckey.len;
     r->range_count++;

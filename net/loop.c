@@ -27,8 +27,8 @@ struct net_loop {
     int epoll_fd;
     int wake_fd;
     atomic_bool stop;
-    struct net_timer *timers; /* root of the heap, which is due first */
-    struct net_hook *hooks, **hooks_end;
+    struct base_timer_heap timers;
+    TAILQ_HEAD(hook_queue, net_hook) hooks;
     pthread_mutex_t lock; /* protects the task list */
     struct net_task *tasks, **tasks_end;
     struct epoll_event events[EVENTS_PER_TURN];
@@ -67,7 +67,7 @@ int net_loop_new(struct net_loop **out, struct base_err *err)
     }
     pthread_mutex_init(&loop->lock, NULL);
     loop->tasks_end = &loop->tasks;
-    loop->hooks_end = &loop->hooks;
+    TAILQ_INIT(&loop->hooks);
     loop->now_ns = mono_now();
     *out = loop;
     return BASE_OK;
@@ -77,9 +77,9 @@ void net_loop_free(struct net_loop *loop)
 {
     if (!loop)
         return;
-    BASE_ASSERT(!loop->timers);
+    BASE_ASSERT(!loop->timers.first);
     BASE_ASSERT(!loop->tasks);
-    BASE_ASSERT(!loop->hooks);
+    BASE_ASSERT(TAILQ_EMPTY(&loop->hooks));
     pthread_mutex_destroy(&loop->lock);
     close(loop->epoll_fd);
     close(loop->wake_fd);
@@ -149,78 +149,20 @@ void net_loop_unwatch(struct net_loop *loop, struct net_watch *watch)
             loop->events[i].data.ptr = NULL, loop->events[i].events = 0;
 }
 
-/* Timers form a pairing heap. A timer's `link` is the address of the pointer that refers to it. */
-
-static struct net_timer *meld(struct net_timer *a, struct net_timer *b)
-{
-    if (!a || !b)
-        return a ? a : b;
-    if (b->due_ns < a->due_ns) {
-        struct net_timer *first = b;
-        b = a;
-        a = first;
-    }
-    b->next = a->child;
-    if (b->next)
-        b->next->link = &b->next;
-    a->child = b;
-    b->link = &a->child;
-    return a;
-}
-
-/* Merges the children of a removed node into one heap: first in pairs from the left, then all pairs
- * together. */
-static struct net_timer *meld_children(struct net_timer *child)
-{
-    struct net_timer *pairs = NULL, *root = NULL;
-    while (child) {
-        struct net_timer *a = child, *b = child->next;
-        child = b ? b->next : NULL;
-        a->next = NULL;
-        if (b)
-            b->next = NULL;
-        a = meld(a, b);
-        a->next = pairs;
-        pairs = a;
-    }
-    while (pairs) {
-        struct net_timer *next = pairs->next;
-        pairs->next = NULL;
-        root = meld(root, pairs);
-        pairs = next;
-    }
-    return root;
-}
-
-static void set_root(struct net_loop *loop, struct net_timer *root)
-{
-    loop->timers = root;
-    if (root)
-        root->link = &loop->timers;
-}
+/* Timers. */
 
 void net_loop_disarm(struct net_loop *loop, struct net_timer *timer)
 {
-    if (!timer->armed)
-        return;
-    BASE_ASSERT(*timer->link == timer);
-    *timer->link = timer->next;
-    if (timer->next)
-        timer->next->link = timer->link;
-    set_root(loop, meld(loop->timers, meld_children(timer->child)));
-    timer->child = timer->next = NULL;
-    timer->link = NULL;
+    if (timer->armed)
+        base_timer_cancel(&loop->timers, &timer->entry);
     timer->armed = false;
 }
 
 void net_loop_arm(struct net_loop *loop, struct net_timer *timer, uint64_t after_ns)
 {
     BASE_ASSERT(timer->fired);
-    net_loop_disarm(loop, timer);
-    timer->due_ns = mono_now() + after_ns;
+    base_timer_schedule(&loop->timers, &timer->entry, mono_now() + after_ns);
     timer->armed = true;
-    set_root(loop, meld(loop->timers, timer));
-    BASE_ASSERT(loop->timers->due_ns <= timer->due_ns);
 }
 
 /* Hooks. */
@@ -231,32 +173,23 @@ void net_loop_at_end(struct net_loop *loop, struct net_hook *hook)
     if (hook->armed)
         return;
     hook->armed = true;
-    hook->next = NULL;
-    *loop->hooks_end = hook;
-    loop->hooks_end = &hook->next;
+    TAILQ_INSERT_TAIL(&loop->hooks, hook, link);
 }
 
 void net_loop_cancel_hook(struct net_loop *loop, struct net_hook *hook)
 {
     if (!hook->armed)
         return;
-    struct net_hook **at = &loop->hooks;
-    while (*at != hook) {
-        BASE_ASSERT(*at);
-        at = &(*at)->next;
-    }
-    *at = hook->next;
-    if (!hook->next)
-        loop->hooks_end = at;
+    TAILQ_REMOVE(&loop->hooks, hook, link);
     hook->armed = false;
 }
 
 static void run_hooks(struct net_loop *loop)
 {
-    for (int round = 0; loop->hooks && round < HOOK_ROUNDS_MAX; round++) {
-        struct net_hook *last = BASE_CONTAINER(loop->hooks_end, struct net_hook, next), *hook;
+    for (int round = 0; !TAILQ_EMPTY(&loop->hooks) && round < HOOK_ROUNDS_MAX; round++) {
+        struct net_hook *last = TAILQ_LAST(&loop->hooks, hook_queue), *hook;
         do {
-            hook = loop->hooks;
+            hook = TAILQ_FIRST(&loop->hooks);
             if (!hook)
                 break;
             net_loop_cancel_hook(loop, hook);
@@ -272,9 +205,10 @@ static void run_hooks(struct net_loop *loop)
 static int wait_for_events(struct net_loop *loop)
 {
     uint64_t wait_ns = 0, now = mono_now();
-    bool for_ever = !loop->hooks && !loop->timers;
-    if (!loop->hooks && loop->timers && loop->timers->due_ns > now)
-        wait_ns = loop->timers->due_ns - now;
+    const struct base_timer_entry *first = loop->timers.first;
+    bool for_ever = TAILQ_EMPTY(&loop->hooks) && !first;
+    if (TAILQ_EMPTY(&loop->hooks) && first && first->due_ns > now)
+        wait_ns = first->due_ns - now;
     if (!loop->coarse) {
         struct timespec ts = {.tv_sec = (time_t)(wait_ns / 1000000000u),
                               .tv_nsec = (long)(wait_ns % 1000000000u)};
@@ -293,8 +227,8 @@ static int wait_for_events(struct net_loop *loop)
 
 static void run_timers(struct net_loop *loop)
 {
-    while (loop->timers && loop->timers->due_ns <= loop->now_ns) {
-        struct net_timer *timer = loop->timers;
+    while (loop->timers.first && loop->timers.first->due_ns <= loop->now_ns) {
+        struct net_timer *timer = BASE_CONTAINER(loop->timers.first, struct net_timer, entry);
         net_loop_disarm(loop, timer);
         timer->fired(timer);
     }

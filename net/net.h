@@ -8,10 +8,12 @@
 #ifndef NET_NET_H
 #define NET_NET_H
 
+#include <sys/queue.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/container/timer_heap.h"
 
 struct net_http_exchange;
 
@@ -31,8 +33,7 @@ struct net_watch {
  * O(log n) time. */
 struct net_timer {
     void (*fired)(struct net_timer *timer);
-    uint64_t due_ns;
-    struct net_timer *child, *next, **link; /* links in the loop's timer heap */
+    struct base_timer_entry entry;
     bool armed;
 };
 /* A callback that runs once at the end of the current loop iteration, after all ready events have
@@ -40,7 +41,7 @@ struct net_timer {
  * first. */
 struct net_hook {
     void (*run)(struct net_hook *hook);
-    struct net_hook *next;
+    TAILQ_ENTRY(net_hook) link;
     bool armed;
 };
 /* Work posted to the loop from another thread. The caller's storage must stay valid until `run` is

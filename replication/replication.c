@@ -39,7 +39,7 @@ static void note_epoch(struct repl *repl, struct base_uuid sender, uint64_t epoc
 void repl_on_reply(struct repl *repl, const struct base_message *message)
 {
     repli_event_begin(repl);
-    struct repli_call *call = *repli_call_find(repl, message->id);
+    struct repli_call *call = repli_call_find(repl, message->id);
     repl->stats.messages_received++;
     static const struct base_uuid nobody;
     if (call && message->unknown) { /* the request may have been executed */
@@ -52,7 +52,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     bool diverged = call && repli_divergence_check(repl, message);
     if (diverged)
         /* a node that gives up after divergence cancels its calls */
-        call = *repli_call_find(repl, message->id);
+        call = repli_call_find(repl, message->id);
     if (call && diverged && !crosses_divergence(call->verb)) {
         if (repli_divergence_is_rejection(message))
             repl_on_undelivered(repl, message->id);
@@ -73,7 +73,7 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
 void repl_on_undelivered(struct repl *repl, uint64_t id)
 {
     repli_event_begin(repl);
-    struct repli_call *call = *repli_call_find(repl, id);
+    struct repli_call *call = repli_call_find(repl, id);
     if (call)
         repli_call_end_undelivered(repl, call);
     repli_event_end(repl);
@@ -81,7 +81,7 @@ void repl_on_undelivered(struct repl *repl, uint64_t id)
 
 void repl_on_unanswered(struct repl *repl, uint64_t id)
 {
-    struct repli_call *call = *repli_call_find(repl, id);
+    struct repli_call *call = repli_call_find(repl, id);
     if (!call)
         return;
     repli_event_begin(repl);
@@ -395,10 +395,11 @@ void repl_close(struct repl *repl)
     }
     repli_timer_disarm(repl, &repl->behind_timer);
     repli_fences_close(repl);
-    BASE_ASSERT(repl->call_count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
-    BASE_ASSERT(!repl->timers);
+    BASE_ASSERT(repl->calls.count == 0 && repl->store_ops == 0 && repl->meta_ops == 0);
+    BASE_ASSERT(!repl->timers.first);
     repli_event_end(repl);
     repli_placements_clear(repl);
+    base_hash_fini(&repl->calls);
     free(repl->routes);
     free(repl->resolved_seeds);
     base_schema_release(repl->schema);

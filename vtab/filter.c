@@ -153,13 +153,9 @@ static int set_list(const struct vtabi_table *table, struct vtabi_filter *filter
         rc = vtabi_operand_equal(table, column, value, &filter->values, &none, err);
         if (rc != BASE_OK || none)
             continue;
-        if (count == cap) {
-            size_t *grown = sqlite3_realloc64(ends, (cap = cap ? 2 * cap : 16) * sizeof *ends);
-            if (!grown) {
-                rc = base_err_no_memory(err, NULL);
-                break;
-            }
-            ends = grown;
+        if (base_array_reserve((void **)&ends, &cap, count + 1, sizeof *ends) != BASE_OK) {
+            rc = base_err_no_memory(err, NULL);
+            break;
         }
         ends[count++] = filter->values.len;
     }
@@ -172,7 +168,7 @@ static int set_list(const struct vtabi_table *table, struct vtabi_filter *filter
         filter->operands[i] = base_slice(filter->values.data + from, ends[i] - from);
     }
     filter->operand_count = rc == BASE_OK ? count : 0;
-    sqlite3_free(ends);
+    free(ends);
     return rc;
 }
 

@@ -47,30 +47,15 @@ void vtabi_request_fini(struct vtabi_request *request)
     base_buf_fini(&request->keys);
     base_buf_fini(&request->bounds);
     vtabi_key_search_free(request->search);
-    sqlite3_free(request->parts);
-    sqlite3_free(request->ranges);
+    free(request->parts);
+    free(request->ranges);
     *request = (struct vtabi_request){0};
-}
-
-/* Ensures that the array has capacity for one more element. */
-static int grow(void **array, size_t count, size_t *cap, size_t size)
-{
-    if (count < *cap)
-        return BASE_OK;
-    size_t more = *cap ? 2 * *cap : 4;
-    void *grown = sqlite3_realloc64(*array, more * size);
-    if (!grown)
-        return BASE_E_NOMEM;
-    *array = grown;
-    *cap = more;
-    return BASE_OK;
 }
 
 static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 {
-    void *parts = request->parts;
-    int rc = grow(&parts, request->part_count, &request->part_cap, sizeof request->parts[0]);
-    request->parts = parts;
+    int rc = base_array_reserve((void **)&request->parts, &request->part_cap,
+                                request->part_count + 1, sizeof *request->parts);
     if (rc == BASE_OK)
         request->parts[request->part_count++] =
             (struct vtabi_span){at, request->keys.len - at, pkey_len};
@@ -120,10 +105,8 @@ static int build_keys(struct vtabi_request *request, const struct vtabi_plan *pl
 static int add_span(struct vtabi_request *request, struct lists *lists, struct list *list,
                     size_t at, struct base_err *err)
 {
-    void *spans = lists->spans;
-    int rc = grow(&spans, lists->span_count, &lists->span_cap, sizeof lists->spans[0]);
-    lists->spans = spans;
-    if (rc != BASE_OK)
+    if (base_array_reserve((void **)&lists->spans, &lists->span_cap, lists->span_count + 1,
+                           sizeof *lists->spans) != BASE_OK)
         return base_err_no_memory(err, NULL);
     lists->spans[lists->span_count++] = (struct value_span){at, request->values.len - at};
     list->count++;
@@ -320,7 +303,7 @@ static int lists_init(struct lists *lists, size_t count)
 static void lists_fini(struct lists *lists)
 {
     sqlite3_free(lists->lists);
-    sqlite3_free(lists->spans);
+    free(lists->spans);
 }
 
 /* tuple_first() and tuple_next() iterate over the Cartesian product of the lists [first, first +
@@ -516,13 +499,9 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
                          size_t count)
 {
     const uint8_t *data = request->bounds.data;
-    if (count > request->range_cap) {
-        struct base_range *grown = sqlite3_realloc64(request->ranges, count * sizeof *grown);
-        if (!grown)
-            return BASE_E_NOMEM;
-        request->ranges = grown;
-        request->range_cap = count;
-    }
+    if (base_array_reserve((void **)&request->ranges, &request->range_cap, count,
+                           sizeof *request->ranges) != BASE_OK)
+        return BASE_E_NOMEM;
     size_t n = 0, kept = 0;
     for (size_t i = 0; i < count; i++) {
         struct base_range range = {{data + spans[i].lo, spans[i].lo_len},
@@ -565,7 +544,7 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
          more = tuple_next(request, lists, first, n)) {
         size_t at = request->bounds.len;
         if (count > 0 && count >= cap) { /* a second slice moves the array to the heap */
-            rc = grow(&grown, count, &cap, sizeof *spans);
+            rc = base_array_reserve(&grown, &cap, count + 1, sizeof *spans);
             if (rc != BASE_OK)
                 break;
             if (spans == &one)
@@ -585,7 +564,7 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
     }
     if (rc == BASE_OK)
         rc = finish_ranges(request, spans, count);
-    sqlite3_free(grown);
+    free(grown);
     return rc;
 }
 

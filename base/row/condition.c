@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include "base/container/arena_array.h"
 #include "base/row/cell_path.h"
 #include "base/row/merge.h"
 #include "base/row/multicell.h"
@@ -538,16 +539,9 @@ int base_conditions_evaluate(struct base_slice conditions, const struct base_tab
 int base_condition_rows_append(struct base_condition_rows *rows, struct base_arena *arena,
                                struct base_slice ckey, struct base_slice row)
 {
-    if (rows->count == rows->cap) {
-        const size_t cap = rows->cap ? rows->cap * 2 : 8;
-        struct base_condition_row *items = base_arena_alloc(arena, cap * sizeof *items);
-        if (!items)
-            return BASE_E_NOMEM;
-        if (rows->count)
-            memcpy(items, rows->items, rows->count * sizeof *items);
-        rows->items = items;
-        rows->cap = cap;
-    }
+    if (base_arena_array_reserve(arena, (void **)&rows->items, &rows->cap, rows->count + 1,
+                                 sizeof *rows->items) != BASE_OK)
+        return BASE_E_NOMEM;
     rows->items[rows->count++] = (struct base_condition_row){ckey, row};
     return BASE_OK;
 }

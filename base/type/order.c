@@ -137,8 +137,6 @@ static int elements_put(const struct base_type *type, struct base_slice value, s
             *exact = false;
         seen++;
         nulls += is_null;
-        if (is_null && base_get_be32(it.reader.p - 4) != UINT32_MAX)
-            *exact = false;                  /* decoding gives the length -1 */
         for (; !is_null && nulls; nulls--) { /* write nulls only if a value follows */
             int rc = base_buf_put_u8(out, MARK_NULL);
             if (rc != BASE_OK)

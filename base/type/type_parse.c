@@ -2,6 +2,7 @@
  * bounded by BASE_TYPE_DEPTH_MAX. Freezing follows Cassandra (CQL3Type.Raw): frozen<> and tuples
  * freeze everything inside them, and the elements of a collection must be frozen. */
 #include "base/arena.h"
+#include "base/container/arena_array.h"
 #include "base/type/kind.h"
 
 #define PARAMS_MAX 65535
@@ -173,17 +174,12 @@ static int vector(struct parser *p, const struct base_type **out)
 static int tuple(struct parser *p, const struct base_type **out)
 {
     const struct base_type **params = NULL;
-    uint32_t count = 0, cap = 0;
+    uint32_t count = 0;
+    size_t cap = 0;
     do {
-        if (count == cap) {
-            cap = cap ? cap * 2 : 8;
-            const struct base_type **more = base_arena_alloc(p->arena, cap * sizeof *more);
-            if (!more)
-                return no_memory(p);
-            if (count)
-                memcpy(more, params, count * sizeof *more);
-            params = more;
-        }
+        if (base_arena_array_reserve(p->arena, (void **)&params, &cap, count + 1, sizeof *params) !=
+            BASE_OK)
+            return no_memory(p);
         int rc = parse_type(p, &params[count]);
         if (rc != BASE_OK)
             return rc;

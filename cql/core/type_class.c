@@ -9,6 +9,7 @@
  *  2. An unknown class is not an error. It becomes a custom type with that name, whose values are
  *     opaque bytes. */
 #include "base/arena.h"
+#include "base/container/arena_array.h"
 #include "base/type/type.h"
 #include "cql/core/message.h"
 
@@ -155,29 +156,21 @@ static int parse_dimension(struct parser *p, struct base_type *type)
 /* Parses the parameters between the parentheses into arrays that double in size as needed. */
 static int parse_list(struct parser *p, struct base_type *type, unsigned depth)
 {
-    uint32_t capacity = 4;
-    const struct base_type **params = base_arena_alloc(p->arena, capacity * sizeof *params);
-    struct base_slice *names = base_arena_alloc(p->arena, capacity * sizeof *names);
-    if (!params || !names)
-        return no_memory(p);
+    const struct base_type **params = NULL;
+    struct base_slice *names = NULL;
+    size_t param_cap = 0, name_cap = 0;
     bool is_udt = type->kind == BASE_TYPE_UDT, more = !is_udt || accept_char(p, ',');
-    while (more) {
+    for (;;) {
         uint32_t n = type->param_count;
+        if (base_arena_array_reserve(p->arena, (void **)&params, &param_cap, n + 1,
+                                     sizeof *params) != BASE_OK ||
+            base_arena_array_reserve(p->arena, (void **)&names, &name_cap, n + 1, sizeof *names) !=
+                BASE_OK)
+            return no_memory(p);
+        if (!more) /* tested after reserving, so that an empty list has arrays too */
+            break;
         if (n == FIELDS_MAX)
             return fail(p);
-        if (n == capacity) {
-            const struct base_type **wider =
-                base_arena_alloc(p->arena, 2 * capacity * sizeof *params);
-            struct base_slice *wider_names =
-                base_arena_alloc(p->arena, 2 * capacity * sizeof *names);
-            if (!wider || !wider_names)
-                return no_memory(p);
-            memcpy(wider, params, n * sizeof *params);
-            memcpy(wider_names, names, n * sizeof *names);
-            params = wider;
-            names = wider_names;
-            capacity *= 2;
-        }
         int rc = is_udt ? take_hex(p, &names[n]) : BASE_OK;
         if (rc == BASE_OK && is_udt && !accept_char(p, ':'))
             rc = fail(p);

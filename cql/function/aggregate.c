@@ -8,6 +8,7 @@
  *    not depend on the number of rows. */
 #include "cql/function/aggregate.h"
 #include "base/arena.h"
+#include "base/container/arena_array.h"
 #include "cql/core/message.h"
 #include "cql/function/function.h"
 
@@ -42,19 +43,10 @@ static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *exp
         }
         return BASE_OK;
     }
-    if (a->node_count == a->node_capacity) {
-        size_t room = a->node_capacity ? a->node_capacity * 2 : 8;
-        /* The 128-bit sums need 16-byte alignment. */
-        struct node *nodes =
-            base_arena_alloc_aligned(a->arena, room * sizeof *nodes, _Alignof(struct node));
-        if (!nodes)
-            return BASE_E_NOMEM;
-        memset(nodes, 0, room * sizeof *nodes);
-        if (a->node_count)
-            memcpy(nodes, a->nodes, a->node_count * sizeof *nodes);
-        a->nodes = nodes;
-        a->node_capacity = room;
-    }
+    _Static_assert(_Alignof(struct node) <= 16, "the array must be aligned for the 128-bit sums");
+    if (base_arena_array_reserve(a->arena, (void **)&a->nodes, &a->node_capacity, a->node_count + 1,
+                                 sizeof *a->nodes) != BASE_OK)
+        return BASE_E_NOMEM;
     struct node *node = &a->nodes[a->node_count++];
     *node = (struct node){.expr = expr, .first.state = CQL_VALUE_NULL};
     if (expr->kind == CQLI_EXPR_AGGREGATE)

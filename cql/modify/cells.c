@@ -11,6 +11,7 @@
  *     does nothing. */
 #include <stdlib.h>
 
+#include "base/container/arena_array.h"
 #include "base/row/cell_path.h"
 #include "base/schema/schema.h"
 #include "base/type/type.h"
@@ -60,16 +61,8 @@ static struct base_cell live_cell(const struct cqli_update *u, uint32_t column)
 static int push(struct base_arena *arena, struct base_cell **items, size_t *count, size_t *cap,
                 const struct base_cell *cell)
 {
-    if (*count == *cap) {
-        size_t more = *cap ? *cap * 2 : 4;
-        struct base_cell *grown = base_arena_alloc(arena, more * sizeof *grown);
-        if (!grown)
-            return BASE_E_NOMEM;
-        if (*count)
-            memcpy(grown, *items, *count * sizeof *grown);
-        *items = grown;
-        *cap = more;
-    }
+    if (base_arena_array_reserve(arena, (void **)items, cap, *count + 1, sizeof **items) != BASE_OK)
+        return BASE_E_NOMEM;
     (*items)[(*count)++] = *cell;
     return BASE_OK;
 }

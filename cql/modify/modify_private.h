@@ -13,6 +13,7 @@
 #ifndef CQL_MODIFY_MODIFY_PRIVATE_H
 #define CQL_MODIFY_MODIFY_PRIVATE_H
 
+#include "base/container/hash_table.h"
 #include "base/row/condition.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
@@ -142,14 +143,13 @@ struct cqli_partition {
     struct cqli_range_part *ranges;
     size_t row_count, static_count, range_count;
     bool unsorted; /* the rows are out of order or contain a duplicate */
-    struct cqli_partition *next, *bucket_next;
+    struct cqli_partition *next;
+    struct base_hash_entry by_pkey;
 };
 struct cqli_mutations {
     struct base_arena *arena;
     struct cqli_partition *first, *last;
-    size_t count;
-    struct cqli_partition **buckets; /* hash table; NULL while there are few partitions */
-    size_t bucket_count;
+    struct base_hash_table partitions; /* by partition key; its arena must be `arena` */
     /* Emit a mutation even for an unchanged partition, because a condition may refer to it. */
     bool keep_empty;
     struct base_err *err;

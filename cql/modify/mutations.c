@@ -2,8 +2,7 @@
  * partition and table, so that a batch's changes to one partition become visible together.
  *
  * Invariants:
- *  1. Each partition has one entry. Lookup is linear while there are few partitions and uses a hash
- *     table after that.
+ *  1. Each partition has one entry.
  *  2. Rows that were added in order and without duplicates (the common case) are encoded as they
  *     are. Otherwise they are sorted, and versions of one row are combined by the shared row merge
  *     (base/row/row.h). */
@@ -13,56 +12,23 @@
 
 #include <stdlib.h>
 
-#define FEW 8
-
 static int no_memory(struct cqli_mutations *all)
 {
     return cqli_alloc_error(all->err, BASE_E_NOMEM);
 }
 
-static size_t bucket_of(const struct cqli_mutations *all, struct base_slice pkey)
-{
-    BASE_ASSERT(pkey.len > 8);
-    return (size_t)(base_get_le64(pkey.data) * UINT64_C(0x9E3779B97F4A7C15) >> 32) &
-           (all->bucket_count - 1);
-}
-
-static void put_bucket(struct cqli_mutations *all, struct cqli_partition *partition)
-{
-    struct cqli_partition **bucket = &all->buckets[bucket_of(all, partition->pkey)];
-    partition->bucket_next = *bucket;
-    *bucket = partition;
-}
-
-/* Creates or grows the hash table if one more partition requires it. */
-static int grow_buckets(struct cqli_mutations *all)
-{
-    if (all->count < FEW || all->count < all->bucket_count)
-        return BASE_OK;
-    size_t count = all->bucket_count ? all->bucket_count * 4 : 64;
-    struct cqli_partition **buckets = base_arena_zalloc(all->arena, count * sizeof(*buckets));
-    if (!buckets)
-        return no_memory(all);
-    all->buckets = buckets;
-    all->bucket_count = count;
-    for (struct cqli_partition *p = all->first; p; p = p->next)
-        put_bucket(all, p);
-    return BASE_OK;
-}
-
 int cqli_mutations_partition(struct cqli_mutations *all, const struct base_table *table,
                              struct base_slice pkey, struct cqli_partition **out)
 {
-    struct cqli_partition *p = all->buckets ? all->buckets[bucket_of(all, pkey)] : all->first;
-    while (p && !(p->table == table && base_slice_equal(p->pkey, pkey)))
-        p = all->buckets ? p->bucket_next : p->next;
-    *out = p;
-    if (p)
-        return BASE_OK;
-    int rc = grow_buckets(all);
-    if (rc != BASE_OK)
-        return rc;
-    p = base_arena_alloc(all->arena, sizeof *p);
+    BASE_ASSERT(pkey.len >= 8);
+    const uint64_t hash = base_get_le64(pkey.data); /* the token */
+    BASE_HASH_FOREACH_MATCH (struct cqli_partition, p, &all->partitions, hash, by_pkey) {
+        if (p->table == table && base_slice_equal(p->pkey, pkey)) {
+            *out = p;
+            return BASE_OK;
+        }
+    }
+    struct cqli_partition *p = *out = base_arena_alloc(all->arena, sizeof *p);
     if (!p)
         return no_memory(all);
     *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = BASE_DELETION_NONE};
@@ -71,10 +37,7 @@ int cqli_mutations_partition(struct cqli_mutations *all, const struct base_table
     else
         all->first = p;
     all->last = p;
-    all->count++;
-    if (all->buckets)
-        put_bucket(all, p);
-    *out = p;
+    base_hash_insert(&all->partitions, &p->by_pkey, hash);
     return BASE_OK;
 }
 

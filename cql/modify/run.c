@@ -257,9 +257,9 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
     size_t count = 0;
     if (!run->conditional)
         return BASE_OK;
-    if (run->mutations.count != 1)
+    if (run->mutations.partitions.count != 1)
         return base_err_set(&run->exec->err, BASE_E_INVALID,
-                            run->mutations.count
+                            run->mutations.partitions.count
                                 ? "Batch with conditions cannot span multiple partitions"
                                 : "A conditional statement must name a partition");
     int rc = cqli_batch_check_evaluated(run);
@@ -315,7 +315,7 @@ static enum cql_answer write_all(struct cqli_run *run)
         /* Only several partitions need the batchlog. Equal keys in two tables count as two
          * partitions. */
         .logged = run->is_batch && run->kind == CQL_BATCH_LOGGED && !run->conditional &&
-                  run->mutations.count > 1,
+                  run->mutations.partitions.count > 1,
     };
     write->what.bytes = base_buf_share(&bytes);
     write->table = run->mutations.first->table;
@@ -424,8 +424,10 @@ static enum cql_answer start(struct cqli_run *run, struct cql_exec *exec,
     for (size_t i = 0; i < count; i++)
         run->conditional = run->conditional || items[i].m->if_kind != CQLI_IF_NONE;
     run->counts = count > 0 && base_table_has_counters(items[0].m->table);
-    run->mutations = (struct cqli_mutations){
-        .arena = exec->arena, .err = &exec->err, .keep_empty = run->conditional || run->looks};
+    run->mutations = (struct cqli_mutations){.arena = exec->arena,
+                                             .partitions.arena = exec->arena,
+                                             .err = &exec->err,
+                                             .keep_empty = run->conditional || run->looks};
     exec->result.kind = CQL_RESULT_VOID;
     exec->rc = check_levels(run);
     if (exec->rc == BASE_OK && is_batch)

@@ -11,6 +11,7 @@
  * 1. Ranges never overlap, whether they have the same prefix or different ones.
  * 2. The result is ascending and has no duplicates, regardless of the order and repetition of IN
  *    values. Ranges that meet at the same position between rows are merged. */
+#include "base/container/arena_array.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
 #include "cql/core/execution.h"
@@ -67,16 +68,9 @@ static int refuse_too_many_ranges(const struct slicing *s)
 
 static int add_range(struct slicing *s, struct base_slice lo, struct base_slice hi)
 {
-    if (s->count == s->cap) {
-        size_t cap = s->cap ? 2 * s->cap : 1;
-        struct base_range *more = base_arena_alloc(s->eval->arena, cap * sizeof *more);
-        if (!more)
-            return cqli_target_no_memory(s->eval);
-        if (s->count)
-            memcpy(more, s->ranges, s->count * sizeof *more);
-        s->ranges = more;
-        s->cap = cap;
-    }
+    if (base_arena_array_reserve(s->eval->arena, (void **)&s->ranges, &s->cap, s->count + 1,
+                                 sizeof *s->ranges) != BASE_OK)
+        return cqli_target_no_memory(s->eval);
     if (s->count == RANGES_MAX)
         return refuse_too_many_ranges(s);
     s->ranges[s->count++] = (struct base_range){lo, hi};

@@ -2,6 +2,7 @@
  * and implements grouping and sorting (see cql/select/select_private.h).
  *
  * Invariant: if a row does not fit, result.rows and row_count are left unchanged. */
+#include "base/container/arena_array.h"
 #include "base/json.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
@@ -152,16 +153,9 @@ static int make_sort_key(struct cqli_output *o)
 
 static int note_sorted(struct cqli_output *o, size_t at)
 {
-    if (o->sorted_count == o->sorted_cap) {
-        size_t cap = o->sorted_cap ? 2 * o->sorted_cap : 64;
-        struct cqli_sort_row *more = base_arena_alloc(o->exec->arena, cap * sizeof *more);
-        if (!more)
-            return BASE_E_NOMEM;
-        if (o->sorted_count)
-            memcpy(more, o->sorted, o->sorted_count * sizeof *more);
-        o->sorted = more;
-        o->sorted_cap = cap;
-    }
+    if (base_arena_array_reserve(o->exec->arena, (void **)&o->sorted, &o->sorted_cap,
+                                 o->sorted_count + 1, sizeof *o->sorted) != BASE_OK)
+        return BASE_E_NOMEM;
     o->sorted[o->sorted_count] =
         (struct cqli_sort_row){o->sort_key, at, o->exec->result.rows.len - at, o->sorted_count};
     o->sorted_count++;

@@ -370,7 +370,7 @@ void neti_peers_flush(struct net_internode *internode)
         net_loop_arm(internode->config.loop, &internode->gather, wait_ns);
     if (sent)
         neti_client_kick(internode->http);
-    if (internode->peer_is_new && internode->peer_count > NETI_PEERS_KEPT)
+    if (internode->peer_is_new && internode->peers_by_address.count > NETI_PEERS_KEPT)
         neti_peers_evict_idle(internode, now_ns);
     internode->peer_is_new = false;
 }
@@ -416,13 +416,16 @@ void neti_peers_free(struct net_internode *internode)
         peer_free(peer);
     }
     internode->peers = internode->pending = NULL;
-    memset(internode->peer_buckets, 0, sizeof internode->peer_buckets);
-    internode->peer_count = 0;
+    base_hash_fini(&internode->peers_by_address);
 }
 
-static struct neti_peer **bucket_of(struct net_internode *internode, struct base_slice address)
+static struct neti_peer *look_up_peer(struct net_internode *internode, struct base_slice address)
 {
-    return &internode->peer_buckets[base_checksum(address.data, address.len) % NETI_PEER_BUCKETS];
+    const uint64_t hash = base_checksum(address.data, address.len);
+    BASE_HASH_FOREACH_MATCH (struct neti_peer, peer, &internode->peers_by_address, hash, by_address)
+        if (base_slice_equal(base_slice_str(peer->address), address))
+            return peer;
+    return NULL;
 }
 
 static bool is_idle(const struct neti_peer *peer, uint64_t now_ns)
@@ -442,14 +445,8 @@ void neti_peers_evict_idle(struct net_internode *internode, uint64_t now_ns)
             at = &peer->next;
             continue;
         }
-        struct neti_peer **in_bucket = bucket_of(internode, base_slice_str(peer->address));
-        while (*in_bucket != peer) {
-            BASE_ASSERT(*in_bucket);
-            in_bucket = &(*in_bucket)->next_in_bucket;
-        }
-        *in_bucket = peer->next_in_bucket;
+        base_hash_remove(&internode->peers_by_address, &peer->by_address);
         *at = peer->next;
-        internode->peer_count--;
         peer_free(peer);
     }
 }
@@ -505,16 +502,11 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
 static int find_peer(struct net_internode *internode, struct base_slice address,
                      struct neti_peer **out)
 {
-    struct neti_peer **bucket = bucket_of(internode, address);
-    for (struct neti_peer *peer = *bucket; peer; peer = peer->next_in_bucket) {
-        if (base_slice_equal(base_slice_str(peer->address), address)) {
-            *out = peer;
-            return BASE_OK;
-        }
-    }
+    *out = look_up_peer(internode, address);
+    if (*out)
+        return BASE_OK;
     struct neti_peer *peer = calloc(1, sizeof *peer);
     struct base_err err = {0};
-    *out = NULL;
     if (!peer)
         return BASE_E_NOMEM;
     int rc = peer_init(peer, internode, address, &err);
@@ -524,9 +516,8 @@ static int find_peer(struct net_internode *internode, struct base_slice address,
     }
     peer->next = internode->peers;
     internode->peers = peer;
-    peer->next_in_bucket = *bucket;
-    *bucket = peer;
-    internode->peer_count++;
+    base_hash_insert(&internode->peers_by_address, &peer->by_address,
+                     base_checksum(address.data, address.len));
     internode->peer_is_new = true;
     *out = peer;
     return BASE_OK;
@@ -573,9 +564,7 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
 int net_internode_get_error(struct net_internode *internode, struct base_slice address,
                             struct base_err *err)
 {
-    const struct neti_peer *peer = *bucket_of(internode, address);
-    while (peer && !base_slice_equal(base_slice_str(peer->address), address))
-        peer = peer->next_in_bucket;
+    const struct neti_peer *peer = look_up_peer(internode, address);
     if (!peer || !peer->failed)
         return BASE_OK;
     return base_err_set(err, peer->rejected ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE, "%s",

@@ -3,6 +3,9 @@
 #ifndef NET_INTERNODE_INTERNODE_PRIVATE_H
 #define NET_INTERNODE_INTERNODE_PRIVATE_H
 
+#include <sys/queue.h>
+
+#include "base/container/hash_table.h"
 #include "net/internode/internode.h"
 #include "net/transfer.h"
 
@@ -22,7 +25,6 @@ enum {
     NETI_CHUNK_HEADER = 48, /* header size of a response chunk */
     NETI_WINDOW = 8192,     /* how far the sequence numbers of a lane may be reordered */
     NETI_HELLO_SIZE_MAX = 1024,
-    NETI_PEER_BUCKETS = 256,
     NETI_PEERS_KEPT = 64,     /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
     NETI_SESSIONS_MAX = 1024, /* proven sessions */
     NETI_SESSIONS_UNPROVEN_MAX = 256,
@@ -67,7 +69,8 @@ struct neti_session {
     struct neti_window *windows[NET_INTERNODE_LANES];
     bool proven; /* a body with a valid MAC has arrived, so the client has the key */
     uint64_t used_ns;
-    struct neti_session *next_in_bucket, *next, **prev; /* hash chain and LRU list */
+    struct base_hash_entry by_id;
+    TAILQ_ENTRY(neti_session) lru_link;
     struct neti_sessions *table;
 };
 void neti_session_release(struct neti_session *session); /* accepts NULL */
@@ -91,14 +94,15 @@ void neti_hello_erase_credential(struct neti_hello *hello); /* erases the creden
 /* The server's session table is a hash table with two LRU lists: proven sessions, whose client has
  * shown that it has the key, and unproven ones. */
 struct neti_session_list {
-    struct neti_session *first, **last; /* least recently used first */
+    TAILQ_HEAD(, neti_session) lru; /* least recently used first */
     unsigned count;
 };
 struct neti_sessions {
-    struct neti_session *buckets[256];
+    struct base_hash_table by_id;
     struct neti_session_list proven, unproven;
 };
 void neti_sessions_init(struct neti_sessions *sessions);
+/* Ends all sessions. The table remains usable. */
 void neti_sessions_fini(struct neti_sessions *sessions);
 /* Verifies a handshake request, creates an unproven session and writes the response body to
  * `answer`. `certified` is true if the client presented a verified certificate. */
@@ -205,7 +209,8 @@ struct neti_lane {
 
 struct neti_peer {
     struct net_internode *internode;
-    struct neti_peer *next, *next_in_bucket;
+    struct neti_peer *next;
+    struct base_hash_entry by_address;
     struct neti_peer *next_pending; /* link in the list of peers to flush, while `pending` is set */
     bool pending;
     uint64_t used_ns; /* when a message was last queued for it */
@@ -282,9 +287,8 @@ struct net_internode {
     struct net_timer gather; /* fires when queued requests stop waiting for a POST in flight */
     struct net_timer stream; /* fires when delayed replies must be sent */
     struct neti_peer *peers; /* list of all peers */
-    struct neti_peer *peer_buckets[NETI_PEER_BUCKETS]; /* the same peers, hashed by address */
+    struct base_hash_table peers_by_address; /* the same peers */
     struct neti_peer *pending;
-    unsigned peer_count;
     bool peer_is_new;
     struct neti_sessions sessions;
     struct neti_inpost *inposts; /* inbound POSTs with dispatched messages */

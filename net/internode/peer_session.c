@@ -257,42 +257,22 @@ void neti_hello_erase_credential(struct neti_hello *hello)
 
 /* The server's session table. */
 
-static void list_init(struct neti_session_list *list)
-{
-    list->first = NULL;
-    list->last = &list->first;
-    list->count = 0;
-}
-
 static void list_append(struct neti_session_list *list, struct neti_session *session)
 {
-    session->next = NULL;
-    session->prev = list->last;
-    *list->last = session;
-    list->last = &session->next;
+    TAILQ_INSERT_TAIL(&list->lru, session, lru_link);
     list->count++;
 }
 
 static void list_remove(struct neti_session_list *list, struct neti_session *session)
 {
-    BASE_ASSERT(*session->prev == session);
-    *session->prev = session->next;
-    if (session->next)
-        session->next->prev = session->prev;
-    else
-        list->last = session->prev;
     BASE_ASSERT(list->count > 0);
+    TAILQ_REMOVE(&list->lru, session, lru_link);
     list->count--;
 }
 
 static void remove_session(struct neti_sessions *sessions, struct neti_session *session)
 {
-    struct neti_session **at = &sessions->buckets[session->id[0]];
-    while (*at != session) {
-        BASE_ASSERT(*at);
-        at = &(*at)->next_in_bucket;
-    }
-    *at = session->next_in_bucket;
+    base_hash_remove(&sessions->by_id, &session->by_id);
     list_remove(session->proven ? &sessions->proven : &sessions->unproven, session);
     session->table = NULL;
     neti_session_release(session);
@@ -301,44 +281,48 @@ static void remove_session(struct neti_sessions *sessions, struct neti_session *
 static void expire(struct neti_sessions *sessions, struct neti_session_list *list,
                    unsigned count_max, uint64_t now_ns)
 {
-    while (list->first &&
-           (list->count > count_max || now_ns - list->first->used_ns > NETI_SESSION_IDLE_NS))
-        remove_session(sessions, list->first);
+    struct neti_session *oldest;
+    while ((oldest = TAILQ_FIRST(&list->lru)) &&
+           (list->count > count_max || now_ns - oldest->used_ns > NETI_SESSION_IDLE_NS))
+        remove_session(sessions, oldest);
 }
 
 void neti_sessions_init(struct neti_sessions *sessions)
 {
     memset(sessions, 0, sizeof *sessions);
-    list_init(&sessions->proven);
-    list_init(&sessions->unproven);
+    TAILQ_INIT(&sessions->proven.lru);
+    TAILQ_INIT(&sessions->unproven.lru);
 }
 
 void neti_sessions_fini(struct neti_sessions *sessions)
 {
-    while (sessions->proven.first)
-        remove_session(sessions, sessions->proven.first);
-    while (sessions->unproven.first)
-        remove_session(sessions, sessions->unproven.first);
+    BASE_HASH_FOREACH (struct neti_session, session, &sessions->by_id, by_id)
+        remove_session(sessions, session);
+    base_hash_fini(&sessions->by_id);
+}
+
+/* The server draws session ids at random, so their first bytes serve as the hash. */
+static struct neti_session *look_up_session(const struct neti_sessions *sessions,
+                                            const uint8_t id[NETI_SESSION_ID_LEN])
+{
+    BASE_HASH_FOREACH_MATCH (struct neti_session, session, &sessions->by_id, base_get_le64(id),
+                             by_id)
+        if (memcmp(session->id, id, NETI_SESSION_ID_LEN) == 0)
+            return session;
+    return NULL;
 }
 
 struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns)
 {
     expire(sessions, &sessions->proven, NETI_SESSIONS_MAX, now_ns);
-    for (struct neti_session *session = sessions->buckets[id[0]]; session;
-         session = session->next_in_bucket)
-        if (memcmp(session->id, id, NETI_SESSION_ID_LEN) == 0)
-            return session;
-    return NULL;
+    return look_up_session(sessions, id);
 }
 
 bool neti_sessions_known(const struct neti_sessions *sessions,
                          const uint8_t id[NETI_SESSION_ID_LEN])
 {
-    const struct neti_session *session = sessions->buckets[id[0]];
-    while (session && memcmp(session->id, id, NETI_SESSION_ID_LEN) != 0)
-        session = session->next_in_bucket;
-    return session != NULL;
+    return look_up_session(sessions, id) != NULL;
 }
 
 void neti_session_mark_used(struct neti_session *session, uint64_t now_ns)
@@ -462,8 +446,7 @@ int neti_hello_answer(struct neti_sessions *sessions, const struct net_internode
     session->version = version;
     session->used_ns = now_ns;
     session->table = sessions;
-    session->next_in_bucket = sessions->buckets[session->id[0]];
-    sessions->buckets[session->id[0]] = session;
+    base_hash_insert(&sessions->by_id, &session->by_id, base_get_le64(session->id));
     list_append(&sessions->unproven, session);
     expire(sessions, &sessions->unproven, NETI_SESSIONS_UNPROVEN_MAX, now_ns);
 out:

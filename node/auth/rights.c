@@ -144,7 +144,7 @@ static void schedule_or_free(struct nodei_role_state *state)
     const bool is_due = state->waiters || state->is_outdated || age_ns >= interval_ns;
     /* Arming a timer that is due would postpone it, and new waiters could do that in every loop
      * iteration. */
-    if (!state->timer.armed || state->timer.due_ns > now_ns)
+    if (!state->timer.armed || state->timer.entry.due_ns > now_ns)
         net_loop_arm(loop, &state->timer, is_due ? 0 : interval_ns - age_ns);
 }
 

@@ -24,7 +24,7 @@ struct known {
 struct nodei_client_addresses {
     struct nodei_cluster *cluster;
     struct known *known;
-    size_t count;
+    size_t count, cap;
     bool changed, putting;
     struct base_buf bytes;
     struct repl_meta_op put;
@@ -69,11 +69,9 @@ static bool get_known(struct base_reader *in, struct known *out)
 
 static struct known *add_known(struct nodei_client_addresses *n)
 {
-    struct known *wider = realloc(n->known, (n->count + 1) * sizeof *wider);
-    if (!wider)
+    if (base_array_reserve((void **)&n->known, &n->cap, n->count + 1, sizeof *n->known) != BASE_OK)
         return NULL;
-    n->known = wider;
-    return &wider[n->count++];
+    return &n->known[n->count++];
 }
 
 /* Ignores whatever cannot be decoded, because the members announce their addresses again. */

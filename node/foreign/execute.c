@@ -19,7 +19,7 @@
 #define CLOCK_WAITS_MAX 50 /* 10 ms; timestamps further ahead of the clock are not waited for */
 
 struct nodei_prepared {
-    struct nodei_prepared *next;
+    struct base_hash_entry by_text;
     uint8_t id[64], metadata_id[64];
     size_t id_len, metadata_len;
     size_t text_len;
@@ -106,34 +106,37 @@ static int end_request(struct nodei_foreign *f, struct nodei_connection *conn, i
 
 /* Prepared statements. */
 
-static struct nodei_prepared **bucket_of(struct nodei_foreign *f, struct base_slice text)
-{
-    return &f->prepared[base_checksum(text.data, text.len) % BASE_COUNT(f->prepared)];
-}
-
 /* Looks up a prepared statement. Copies it to *out, because another thread may clear the cache. */
 static bool find_prepared(struct nodei_foreign *f, struct base_slice text,
                           struct nodei_prepared *out)
 {
+    const uint64_t hash = base_checksum(text.data, text.len);
+    bool found = false;
     pthread_mutex_lock(&f->pool.mutex);
-    const struct nodei_prepared *p = *bucket_of(f, text);
-    while (p && !base_slice_equal(base_slice(p->text, p->text_len), text))
-        p = p->next;
-    if (p)
-        *out = *p;
+    BASE_HASH_FOREACH_MATCH (const struct nodei_prepared, p, &f->prepared, hash, by_text) {
+        if ((found = base_slice_equal(base_slice(p->text, p->text_len), text))) {
+            *out = *p;
+            break;
+        }
+    }
     pthread_mutex_unlock(&f->pool.mutex);
-    return p != NULL;
+    return found;
+}
+
+/* The caller must hold the mutex of the pool. */
+static void free_prepared_entries(struct nodei_foreign *f)
+{
+    BASE_HASH_FOREACH (struct nodei_prepared, p, &f->prepared, by_text) {
+        base_hash_remove(&f->prepared, &p->by_text);
+        free(p);
+    }
+    base_hash_fini(&f->prepared);
 }
 
 void nodei_clear_prepared_cache(struct nodei_foreign *f)
 {
     pthread_mutex_lock(&f->pool.mutex);
-    for (size_t i = 0; i < BASE_COUNT(f->prepared); i++)
-        for (struct nodei_prepared *p; (p = f->prepared[i]) != NULL;) {
-            f->prepared[i] = p->next;
-            free(p);
-        }
-    f->prepared_count = 0;
+    free_prepared_entries(f);
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
@@ -152,12 +155,10 @@ static int cache_prepared(struct nodei_foreign *f, struct base_slice text,
         memcpy(p->metadata_id, metadata.data, p->metadata_len = metadata.len);
     memcpy(p->text, text.data, p->text_len = text.len);
     *out = *p;
-    if (f->prepared_count >= PREPARED_MAX)
-        nodei_clear_prepared_cache(f);
     pthread_mutex_lock(&f->pool.mutex);
-    p->next = *bucket_of(f, text);
-    *bucket_of(f, text) = p;
-    f->prepared_count++;
+    if (f->prepared.count >= PREPARED_MAX)
+        free_prepared_entries(f);
+    base_hash_insert(&f->prepared, &p->by_text, base_checksum(text.data, text.len));
     pthread_mutex_unlock(&f->pool.mutex);
     return BASE_OK;
 }

@@ -3,6 +3,7 @@
 #define NODE_FOREIGN_FOREIGN_PRIVATE_H
 
 #include "base/arena.h"
+#include "base/container/hash_table.h"
 #include "base/row/read.h"
 #include "driver/client.h"
 #include "driver/cluster.h"
@@ -150,10 +151,9 @@ struct nodei_foreign {
     const struct node_location *location; /* borrowed from `node` */
     char password[256];
     struct node *node;
-    struct nodei_pool pool;               /* its mutex also protects `cluster` and `prepared` */
-    struct driver_cluster cluster;        /* the known nodes */
-    struct nodei_prepared *prepared[256]; /* hash table, keyed by statement text */
-    size_t prepared_count;
+    struct nodei_pool pool;          /* its mutex also protects `cluster` and `prepared` */
+    struct driver_cluster cluster;   /* the known nodes */
+    struct base_hash_table prepared; /* by statement text; the newest entry is the valid one */
     struct nodei_batch_limits batch_limits;      /* cached; under the mutex of `pool` */
     struct nodei_cached_probe cached_probes[64]; /* under the mutex of `pool` */
     atomic_bool has_probed;                      /* write_checks.c has sent a probe */

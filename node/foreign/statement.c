@@ -63,15 +63,10 @@ void nodei_put_where(struct nodei_statement *s)
 
 void nodei_put_value_ref(struct nodei_statement *s, struct nodei_value_ref place)
 {
-    if (s->count == s->cap) {
-        size_t cap = s->cap ? s->cap * 2 : 16;
-        struct nodei_value_ref *places = realloc(s->places, cap * sizeof *places);
-        if (!places) {
-            note(s, BASE_E_NOMEM);
-            return;
-        }
-        s->places = places;
-        s->cap = cap;
+    if (base_array_reserve((void **)&s->places, &s->cap, s->count + 1, sizeof *s->places) !=
+        BASE_OK) {
+        note(s, BASE_E_NOMEM);
+        return;
     }
     s->places[s->count++] = place;
     nodei_put_text(s, "?");

@@ -53,17 +53,14 @@ static struct nodei_statement *begin(struct writing *w)
                            NODEI_BATCH_STATEMENTS_MAX);
         return NULL;
     }
-    if (w->count == w->cap) {
-        size_t cap = w->cap ? w->cap * 2 : 4;
-        struct nodei_statement *more = realloc(w->statements, cap * sizeof *more);
-        if (!more) {
-            (void)base_err_no_memory(w->err, "write");
-            return NULL;
-        }
-        w->statements = more;
-        while (w->cap < cap)
-            nodei_statement_init(&more[w->cap++]);
+    size_t initialized = w->cap;
+    if (base_array_reserve((void **)&w->statements, &w->cap, w->count + 1, sizeof *w->statements) !=
+        BASE_OK) {
+        (void)base_err_no_memory(w->err, "write");
+        return NULL;
     }
+    while (initialized < w->cap)
+        nodei_statement_init(&w->statements[initialized++]);
     struct nodei_statement *s = &w->statements[w->count++];
     nodei_statement_reset(s);
     s->group = w->group;

@@ -337,14 +337,9 @@ int node_txn_savepoint(struct node_session *session, int level, struct base_err 
     node_txn_savepoint_release(session, level); /* redeclaring a level moves it here */
     if (copy_first_to_buffer(txn) != BASE_OK)
         return base_err_no_memory(err, "savepoint");
-    if (txn->mark_count == txn->mark_cap) {
-        size_t cap = txn->mark_cap ? txn->mark_cap * 2 : 8;
-        struct nodei_savepoint *marks = realloc(txn->marks, cap * sizeof *marks);
-        if (!marks)
-            return base_err_no_memory(err, "savepoint");
-        txn->marks = marks;
-        txn->mark_cap = cap;
-    }
+    if (base_array_reserve((void **)&txn->marks, &txn->mark_cap, txn->mark_count + 1,
+                           sizeof *txn->marks) != BASE_OK)
+        return base_err_no_memory(err, "savepoint");
     struct nodei_savepoint mark = {
         .level = level, .len = txn->buf.len, .count = txn->count, .tally = txn->tally};
     if (txn->overlay && txn->overlay_upto == mark.len)

@@ -28,13 +28,11 @@ void repli_route_set(struct repl *repl, const struct ring_member *member, uint32
 {
     BASE_ASSERT(address.len > 0 && address.len <= RING_ADDRESS_LEN_MAX);
     size_t at = find_index(repl, member->host_id);
-    if (at == repl->route_count) {
-        struct repli_route *routes = realloc(repl->routes, (at + 1) * sizeof *routes);
-        if (!routes)
-            return;
-        repl->routes = routes;
+    if (base_array_reserve((void **)&repl->routes, &repl->route_cap, at + 1,
+                           sizeof *repl->routes) != BASE_OK)
+        return;
+    if (at == repl->route_count)
         repl->route_count++;
-    }
     repl->routes[at] = (struct repli_route){.host_id = member->host_id,
                                             .generation = generation,
                                             .logged_address = hash_address(member)};

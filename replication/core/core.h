@@ -10,6 +10,8 @@
 #ifndef REPLICATION_PRIVATE_H
 #define REPLICATION_PRIVATE_H
 
+#include "base/container/hash_table.h"
+#include "base/container/timer_heap.h"
 #include "base/schema/schema.h"
 #include "replication/core/ports.h"
 #include "replication/core/verbs.h"
@@ -46,8 +48,7 @@ struct ring_state;
  * pairing heap, so arming one does not allocate. */
 struct repli_timer {
     void (*fired)(struct repl *repl, struct repli_timer *timer);
-    uint64_t due_ns;                          /* monotonic */
-    struct repli_timer *child, *next, **prev; /* heap links; `prev` is NULL unless armed */
+    struct base_timer_entry entry; /* its due_ns is monotonic */
 };
 /* Returns the monotonic time in nanoseconds at which the current event began. */
 uint64_t repli_now(const struct repl *repl);
@@ -64,7 +65,7 @@ void repli_timer_arm_after(struct repl *repl, struct repli_timer *timer, uint64_
 void repli_timer_disarm(struct repl *repl, struct repli_timer *timer);
 static inline bool repli_timer_is_armed(const struct repli_timer *timer)
 {
-    return timer->prev != NULL;
+    return timer->entry.link != NULL;
 }
 
 /* RPCs to peers (rpc.c). */
@@ -87,8 +88,8 @@ struct repli_call {
     struct base_uuid to; /* zero for a seed */
     uint64_t id, sent_ns;
     struct repli_timer timer;
-    struct repli_call *next; /* chain in the hash table of calls by id */
-    uint64_t observer;       /* trace observer id, or 0 */
+    struct base_hash_entry by_id; /* in repl->calls */
+    uint64_t observer;            /* trace observer id, or 0 */
     int early_rc;
     uint8_t verb;
     bool pending, unanswered;
@@ -106,9 +107,8 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
                       uint64_t timeout_ns);
 /* Cancels the call without calling `done`. Has no effect if the call is not pending. */
 void repli_call_cancel(struct repl *repl, struct repli_call *call);
-/* Returns the link that points to the pending call with this id. The link holds NULL if there is no
- * such call. */
-struct repli_call **repli_call_find(struct repl *repl, uint64_t id);
+/* Returns the pending call with this id, or NULL. */
+struct repli_call *repli_call_find(const struct repl *repl, uint64_t id);
 /* Completes a pending call and invokes its `done`. `reply` is NULL if there is no reply. */
 void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
                     const struct base_message *reply);
@@ -211,7 +211,6 @@ struct repli_clock {
 
 /* The state of the module. */
 
-#define REPLI_CALL_BUCKETS 1024u
 #define REPLI_PLACEMENTS_MAX 64
 
 struct repli_placement_entry {
@@ -247,14 +246,13 @@ struct repl {
     size_t placement_count;
     /* Addresses that are neither in the configuration nor in the ring (addresses.h). */
     struct repli_route *routes;
-    size_t route_count;
+    size_t route_count, route_cap;
     struct base_slice *resolved_seeds; /* one allocation, including the address bytes */
     size_t resolved_seed_count;
     /* Timers, RPCs and dispatch. */
-    struct repli_timer *timers; /* root of the heap */
+    struct base_timer_heap timers;
     uint64_t alarm_ns;
-    struct repli_call *calls[REPLI_CALL_BUCKETS];
-    size_t call_count;
+    struct base_hash_table calls; /* pending calls; the hash is the id */
     uint64_t next_id;
     /* deferred requests, such as those of a later epoch */
     struct repl_inbound *behind, **behind_end;

@@ -12,7 +12,7 @@ void repli_event_begin(struct repl *repl)
 
 static void set_alarm(struct repl *repl)
 {
-    uint64_t at = repl->timers ? repl->timers->due_ns : UINT64_MAX;
+    uint64_t at = repl->timers.first ? repl->timers.first->due_ns : UINT64_MAX;
     if (at == repl->alarm_ns)
         return;
     repl->alarm_ns = at;
@@ -51,84 +51,15 @@ int64_t repli_take_sequence(struct repl *repl)
     return ports->take_sequence ? ports->take_sequence(ports->ctx) : ports->timestamp(ports->ctx);
 }
 
-static struct repli_timer *meld(struct repli_timer *a, struct repli_timer *b)
-{
-    if (!a || !b)
-        return a ? a : b;
-    if (b->due_ns < a->due_ns) {
-        struct repli_timer *swap = a;
-        a = b;
-        b = swap;
-    }
-    b->next = a->child;
-    if (b->next)
-        b->next->prev = &b->next;
-    b->prev = &a->child;
-    a->child = b;
-    a->next = NULL;
-    return a;
-}
-
-/* Merges a list of siblings into one heap in two passes: pairwise from the left, then all from the
- * right. */
-static struct repli_timer *meld_all(struct repli_timer *list)
-{
-    struct repli_timer *pairs = NULL;
-    while (list) {
-        struct repli_timer *a = list, *b = a->next;
-        list = b ? b->next : NULL;
-        a->next = NULL;
-        if (b)
-            b->next = NULL;
-        a = meld(a, b);
-        a->next = pairs; /* push onto a stack linked through `next` only */
-        pairs = a;
-    }
-    struct repli_timer *root = NULL;
-    while (pairs) {
-        struct repli_timer *a = pairs;
-        pairs = a->next;
-        a->next = NULL;
-        root = meld(root, a);
-    }
-    return root;
-}
-
-static void set_root(struct repl *repl, struct repli_timer *root)
-{
-    repl->timers = root;
-    if (root) {
-        root->prev = &repl->timers;
-        root->next = NULL;
-    }
-}
-
 void repli_timer_disarm(struct repl *repl, struct repli_timer *timer)
 {
-    if (!timer->prev)
-        return;
-    struct repli_timer *below = meld_all(timer->child);
-    timer->child = NULL;
-    if (timer == repl->timers) {
-        set_root(repl, below);
-    } else {
-        *timer->prev = timer->next;
-        if (timer->next)
-            timer->next->prev = timer->prev;
-        set_root(repl, meld(repl->timers, below));
-    }
-    timer->prev = NULL;
-    timer->next = NULL;
+    base_timer_cancel(&repl->timers, &timer->entry);
 }
 
 void repli_timer_arm(struct repl *repl, struct repli_timer *timer, uint64_t due_ns)
 {
     BASE_ASSERT(timer->fired);
-    repli_timer_disarm(repl, timer);
-    timer->due_ns = due_ns;
-    timer->child = timer->next = NULL;
-    set_root(repl, meld(repl->timers, timer));
-    BASE_ASSERT(timer->prev);
+    base_timer_schedule(&repl->timers, &timer->entry, due_ns);
 }
 
 void repli_timer_arm_after(struct repl *repl, struct repli_timer *timer, uint64_t after_ns)
@@ -141,8 +72,8 @@ void repl_tick(struct repl *repl)
 {
     repli_event_begin(repl);
     repl->alarm_ns = 0; /* the alarm has fired, so force set_alarm() to set it again */
-    while (repl->timers && repl->timers->due_ns <= repl->now_ns) {
-        struct repli_timer *timer = repl->timers;
+    while (repl->timers.first && repl->timers.first->due_ns <= repl->now_ns) {
+        struct repli_timer *timer = BASE_CONTAINER(repl->timers.first, struct repli_timer, entry);
         repli_timer_disarm(repl, timer);
         timer->fired(repl, timer);
     }

@@ -18,21 +18,18 @@
 
 /* Outgoing requests. */
 
-struct repli_call **repli_call_find(struct repl *repl, uint64_t id)
+struct repli_call *repli_call_find(const struct repl *repl, uint64_t id)
 {
-    struct repli_call **at = &repl->calls[id % REPLI_CALL_BUCKETS];
-    while (*at && (*at)->id != id)
-        at = &(*at)->next;
-    return at;
+    BASE_HASH_FOREACH_MATCH (struct repli_call, call, &repl->calls, id, by_id)
+        return call;
+    return NULL;
 }
 
 static void unlink_call(struct repl *repl, struct repli_call *call)
 {
-    struct repli_call **at = repli_call_find(repl, call->id);
-    BASE_ASSERT(*at == call && call->pending);
-    *at = call->next;
+    BASE_ASSERT(call->pending);
+    base_hash_remove(&repl->calls, &call->by_id);
     call->pending = false;
-    repl->call_count--;
     repli_timer_disarm(repl, &call->timer);
 }
 
@@ -111,11 +108,8 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     call->observer = repl->observer;
     if (BASE_UNLIKELY(call->observer))
         repli_trace_request(repl, call->observer, repli_verb_name(verb), call->to);
-    struct repli_call **at = repli_call_find(repl, call->id);
-    BASE_ASSERT(!*at);
-    call->next = NULL;
-    *at = call;
-    repl->call_count++;
+    BASE_ASSERT(!repli_call_find(repl, call->id));
+    base_hash_insert(&repl->calls, &call->by_id, call->id);
     struct base_message message = new_message(repl, verb, call->id, body);
     message.shared = call->bytes;
     message.timeout_ms = timeout_ms(timeout_ns);

@@ -175,7 +175,8 @@ void repli_join_step_after(struct repl *repl, uint64_t after_ns)
 {
     struct repli_timer *timer = &repl->join->timer;
     uint64_t due = repli_now(repl) + after_ns;
-    if (repl->closing || !repl->started || (repli_timer_is_armed(timer) && timer->due_ns <= due))
+    if (repl->closing || !repl->started ||
+        (repli_timer_is_armed(timer) && timer->entry.due_ns <= due))
         return;
     repli_timer_arm(repl, timer, due);
 }

@@ -75,7 +75,7 @@ static void schedule_round(struct repl *repl)
         repli_now(repl) + (l->quick_rounds
                                ? interval / 4
                                : interval * (2 + repl->ring->member_count / MEMBERS_PER_INTERVAL));
-    if (!repli_timer_is_armed(&l->round) || due < l->round.due_ns)
+    if (!repli_timer_is_armed(&l->round) || due < l->round.entry.due_ns)
         repli_timer_arm(repl, &l->round, due);
 }
 

@@ -167,8 +167,8 @@ void repli_join_schedule_monitor(struct repl *repl)
     struct repli_timer *timer = &repl->join->watch;
     const struct ring_state *ring = repl->ring;
     int self = repli_self(repl);
-    bool joins = false,
-         soon = repli_timer_is_armed(timer) && timer->due_ns <= repli_now(repl) + 2 * WATCH_NS;
+    bool joins = false, soon = repli_timer_is_armed(timer) &&
+                               timer->entry.due_ns <= repli_now(repl) + 2 * WATCH_NS;
     for (size_t i = 0; i < ring->member_count; i++)
         joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].left_out;
     timer->fired = watch_fired;

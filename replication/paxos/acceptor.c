@@ -833,19 +833,19 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
 void repli_paxos_free_instances(struct repl *repl)
 {
     struct repli_paxos *part = repl->paxos;
-    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS; b++) {
-        struct repli_instance *i;
-        while ((i = part->buckets[b])) {
-            while (i->asks) {
-                struct repli_paxos_request *request = i->asks;
-                i->asks = request->next;
-                if (request->in)
-                    repli_drop(repl, request->in);
-                request_free(repl, request);
-            }
-            BASE_ASSERT(!i->busy);
-            repli_instance_wake(repl, i);
-            repli_instance_free(repl, i);
+    for (struct base_hash_entry *at = base_hash_next(&part->instances, NULL); at;) {
+        struct repli_instance *i = BASE_CONTAINER(at, struct repli_instance, by_key);
+        while (i->asks) {
+            struct repli_paxos_request *request = i->asks;
+            i->asks = request->next;
+            if (request->in)
+                repli_drop(repl, request->in);
+            request_free(repl, request);
         }
+        BASE_ASSERT(!i->busy);
+        repli_instance_wake(repl, i); /* may free other instances, so `at` advances afterwards */
+        at = base_hash_next(&part->instances, at);
+        repli_instance_free(repl, i);
     }
+    base_hash_fini(&part->instances);
 }

@@ -60,11 +60,10 @@ static void send_page(struct repl_store_op *op)
 static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t upto)
 {
     const struct repli_paxos *part = repl->paxos;
-    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS && part->instance_count; b++)
-        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
-            if (repli_instance_is_older(repl, i) && base_token_get(i->pkey) > after &&
-                base_token_get(i->pkey) <= upto)
-                return true;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+        if (repli_instance_is_older(repl, i) && base_token_get(i->pkey) > after &&
+            base_token_get(i->pkey) <= upto)
+            return true;
     return !part->loaded || part->older_endings > 0 || repl->older_writes > 0;
 }
 

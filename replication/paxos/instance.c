@@ -11,9 +11,9 @@
 
 #define INSTANCES_MAX 65536u
 
-static unsigned bucket_of(const struct base_uuid *table_id, struct base_slice pkey)
+static uint64_t hash_key(const struct base_uuid *table_id, struct base_slice pkey)
 {
-    return (unsigned)(base_get_be64(pkey.data) ^ base_get_le64(table_id->b)) % REPLI_PAXOS_BUCKETS;
+    return base_get_be64(pkey.data) ^ base_get_le64(table_id->b);
 }
 
 static uint64_t *promise_of(const struct repl *repl, const struct base_uuid *table_id,
@@ -27,11 +27,12 @@ static uint64_t *promise_of(const struct repl *repl, const struct base_uuid *tab
 struct repli_instance *repli_instance_find(const struct repl *repl,
                                            const struct base_uuid *table_id, struct base_slice pkey)
 {
-    struct repli_instance *i = repl->paxos->buckets[bucket_of(table_id, pkey)];
-    while (i && !(base_uuid_equal(i->table_id, *table_id) &&
-                  base_slice_equal(base_slice(i->pkey, i->pkey_len), pkey)))
-        i = i->next;
-    return i;
+    const uint64_t hash = hash_key(table_id, pkey);
+    BASE_HASH_FOREACH_MATCH (struct repli_instance, i, &repl->paxos->instances, hash, by_key)
+        if (base_uuid_equal(i->table_id, *table_id) &&
+            base_slice_equal(repli_instance_pkey(i), pkey))
+            return i;
+    return NULL;
 }
 
 struct repli_instance *repli_instance_get(struct repl *repl, const struct base_uuid *table_id,
@@ -41,41 +42,30 @@ struct repli_instance *repli_instance_get(struct repl *repl, const struct base_u
     struct repli_instance *i = repli_instance_find(repl, table_id, pkey);
     if (i)
         return i;
-    i = part->instance_count < INSTANCES_MAX ? calloc(1, sizeof *i + pkey.len) : NULL;
+    i = part->instances.count < INSTANCES_MAX ? calloc(1, sizeof *i + pkey.len) : NULL;
     if (!i)
         return NULL;
-    struct repli_instance **bucket = &part->buckets[bucket_of(table_id, pkey)];
     i->table_id = *table_id;
     i->pkey_len = pkey.len;
     memcpy(i->pkey, pkey.data, pkey.len);
     i->promised = *promise_of(repl, table_id, pkey);
     i->timer.fired = repli_instance_on_timer;
-    i->next = *bucket;
-    *bucket = i;
-    part->instance_count++;
+    base_hash_insert(&part->instances, &i->by_key, hash_key(table_id, pkey));
     return i;
 }
 
 static void unlist_undecided(struct repl *repl, struct repli_instance *i)
 {
-    if (!i->undecided_prev)
+    if (!i->is_listed)
         return;
-    *i->undecided_prev = i->undecided;
-    if (i->undecided)
-        i->undecided->undecided_prev = i->undecided_prev;
-    i->undecided = NULL;
-    i->undecided_prev = NULL;
+    LIST_REMOVE(i, undecided_link);
+    i->is_listed = false;
     repl->undecided--;
 }
 
 void repli_instance_free(struct repl *repl, struct repli_instance *i)
 {
-    struct repli_instance **at =
-        &repl->paxos->buckets[bucket_of(&i->table_id, repli_instance_pkey(i))];
-    while (*at != i)
-        at = &(*at)->next;
-    *at = i->next;
-    repl->paxos->instance_count--;
+    base_hash_remove(&repl->paxos->instances, &i->by_key);
     unlist_undecided(repl, i);
     repli_timer_disarm(repl, &i->timer);
     base_shared_release(i->value);
@@ -181,12 +171,9 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     repli_instance_schedule_recovery(repl, i, REPLI_PAXOS_RECOVER_NS);
     if (i->written) {
         repli_instance_mark_decided(repl, i);
-    } else if (!i->undecided_prev) {
-        i->undecided = part->undecided;
-        if (i->undecided)
-            i->undecided->undecided_prev = &i->undecided;
-        i->undecided_prev = &part->undecided;
-        part->undecided = i;
+    } else if (!i->is_listed) {
+        LIST_INSERT_HEAD(&part->undecided, i, undecided_link);
+        i->is_listed = true;
         repl->undecided++;
     }
     repli_instance_arm(repl, i);

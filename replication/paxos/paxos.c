@@ -29,10 +29,10 @@ static bool read_waits(struct repl *repl, const struct base_read *cmd, struct re
         part->unloaded = wait;
         return true;
     }
-    struct repli_instance *i =
-        cmd->pkey.len ? repli_instance_find(repl, &cmd->table_id, cmd->pkey) : part->undecided;
-    while (i && !(i->undecided_prev && reads(cmd, i)))
-        i = cmd->pkey.len ? NULL : i->undecided;
+    struct repli_instance *i = cmd->pkey.len ? repli_instance_find(repl, &cmd->table_id, cmd->pkey)
+                                             : LIST_FIRST(&part->undecided);
+    while (i && !(i->is_listed && reads(cmd, i)))
+        i = cmd->pkey.len ? NULL : LIST_NEXT(i, undecided_link);
     if (!i)
         return false;
     wait->next = i->reads;
@@ -43,10 +43,9 @@ static bool read_waits(struct repl *repl, const struct base_read *cmd, struct re
 static bool is_older_open(const struct repl *repl)
 {
     const struct repli_paxos *part = repl->paxos;
-    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS && part->instance_count; b++)
-        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
-            if (i->accepted && i->epoch < repl->ring->fence)
-                return true;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+        if (i->accepted && i->epoch < repl->ring->fence)
+            return true;
     return !part->loaded || repli_paxos_awaits_live_members(repl);
 }
 
@@ -54,13 +53,12 @@ static bool drop_accepted(struct repl *repl)
 {
     struct repli_paxos *part = repl->paxos;
     bool none = part->loaded;
-    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS && part->instance_count; b++)
-        for (struct repli_instance *i = part->buckets[b]; i; i = i->next) {
-            if (!i->accepted)
-                continue;
-            none = false;
-            repli_instance_drop_value(repl, i);
-        }
+    BASE_HASH_FOREACH (struct repli_instance, i, &part->instances, by_key) {
+        if (!i->accepted)
+            continue;
+        none = false;
+        repli_instance_drop_value(repl, i);
+    }
     return none;
 }
 

@@ -20,6 +20,8 @@
 #ifndef REPLICATION_PAXOS_PAXOS_PRIVATE_H
 #define REPLICATION_PAXOS_PAXOS_PRIVATE_H
 
+#include <sys/queue.h>
+
 #include "base/row/read.h"
 #include "replication/core/core.h"
 #include "replication/paxos/paxos.h"
@@ -31,7 +33,6 @@ struct repli_paxos_request;
 struct repli_paxos_recovery;
 struct transaction;
 
-#define REPLI_PAXOS_BUCKETS 4096u
 #define REPLI_PAXOS_PROMISES 65536u
 #define REPLI_PAXOS_QUEUES 1024u
 /* The lease is how long other proposers wait for the holder of a promise. The other two are the
@@ -80,8 +81,9 @@ BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid
 /* The acceptor's in-memory state for one partition. It is freed when only the promised ballot
  * remains, which then moves to repli_paxos.promises. */
 struct repli_instance {
-    struct repli_instance *next;                        /* hash chain */
-    struct repli_instance *undecided, **undecided_prev; /* accepted, not yet written here */
+    struct base_hash_entry by_key;
+    LIST_ENTRY(repli_instance) undecided_link;
+    bool is_listed; /* in repli_paxos.undecided: accepted, not yet written here */
     uint64_t promised, lease_ns;
     /* recent ballots that their proposers abandoned before the PREPARE arrived */
     uint64_t given_up[16], given_up_count;
@@ -106,9 +108,8 @@ struct repli_instance {
 };
 
 struct repli_paxos {
-    struct repli_instance *buckets[REPLI_PAXOS_BUCKETS];
-    size_t instance_count;
-    struct repli_instance *undecided;
+    struct base_hash_table instances; /* by table and partition key */
+    LIST_HEAD(, repli_instance) undecided;
     /* The highest promised ballot of all partitions that hash to a slot. A collision may cause a
      * ballot to be rejected needlessly, and the proposer then retries. */
     uint64_t *promises;

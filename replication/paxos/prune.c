@@ -76,7 +76,7 @@ static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ball
     /* A release is sent without delay because other proposers are waiting for it. */
     uint64_t after = end != END_RELEASED && batches->entries.len < BATCH_BYTES_MAX ? GATHER_NS : 0;
     part->tell.fired = send_all_batches;
-    if (!repli_timer_is_armed(&part->tell) || part->tell.due_ns > repli_now(repl) + after)
+    if (!repli_timer_is_armed(&part->tell) || part->tell.entry.due_ns > repli_now(repl) + after)
         repli_timer_arm_after(repl, &part->tell, after);
 }
 

@@ -98,10 +98,9 @@ void repli_paxos_recovery_close(struct repl *repl)
 static uint64_t oldest_open_ns(const struct repli_paxos *part)
 {
     uint64_t oldest = UINT64_MAX;
-    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS; b++)
-        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
-            if (i->accepted && i->opened_ns < oldest)
-                oldest = i->opened_ns;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+        if (i->accepted && i->opened_ns < oldest)
+            oldest = i->opened_ns;
     return oldest;
 }
 
@@ -110,9 +109,8 @@ static uint64_t highest_ballot(const struct repli_paxos *part)
     uint64_t highest = part->floor > part->last_ballot ? part->floor : part->last_ballot;
     for (size_t n = 0; n < REPLI_PAXOS_PROMISES; n++)
         highest = part->promises[n] > highest ? part->promises[n] : highest;
-    for (size_t b = 0; b < REPLI_PAXOS_BUCKETS; b++)
-        for (const struct repli_instance *i = part->buckets[b]; i; i = i->next)
-            highest = i->promised > highest ? i->promised : highest;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+        highest = i->promised > highest ? i->promised : highest;
     return highest;
 }
 

@@ -39,15 +39,8 @@ static size_t indexed_count(const struct base_table *table, const struct base_re
 
 static bool reserve_filters(struct repli_fetch *f)
 {
-    size_t count = f->request.cmd.filter_count;
-    if (count <= f->filter_cap)
-        return true;
-    struct base_filter *larger = realloc(f->filters, count * sizeof *larger);
-    if (!larger)
-        return false;
-    f->filters = larger;
-    f->filter_cap = count;
-    return true;
+    return base_array_reserve((void **)&f->filters, &f->filter_cap, f->request.cmd.filter_count,
+                              sizeof *f->filters) == BASE_OK;
 }
 
 /* Returns whether the replicas may evaluate `filter` in addition to `driver`, the filter whose

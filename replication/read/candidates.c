@@ -16,14 +16,8 @@ static bool is_local_dc(const struct repl *repl, uint16_t member)
 
 bool repli_fetch_reserve_members(struct repli_fetch *f, size_t count)
 {
-    if (count <= f->member_cap)
-        return true;
-    uint16_t *larger = realloc(f->members, count * sizeof *larger);
-    if (!larger)
-        return false;
-    f->members = larger;
-    f->member_cap = count;
-    return true;
+    return base_array_reserve((void **)&f->members, &f->member_cap, count, sizeof *f->members) ==
+           BASE_OK;
 }
 
 /* Moves the best quorum of each data centre ahead of all other candidates, for EACH_QUORUM. */

@@ -47,25 +47,19 @@ const uint8_t repli_deferred_ckey[1] = {BASE_KEY_AT};
 
 /* The in-memory index of entries. */
 
-static struct repli_deferred **find_entry(struct repli_batchlog *part, const uint8_t id[ID_LEN])
+static struct repli_deferred *find_entry(struct repli_batchlog *part, const uint8_t id[ID_LEN])
 {
-    struct repli_deferred **at = &part->buckets[base_get_le64(id) % REPLI_DEFERRED_BUCKETS];
-    while (*at && memcmp((*at)->id, id, ID_LEN) != 0)
-        at = &(*at)->next;
-    return at;
+    BASE_HASH_FOREACH_MATCH (struct repli_deferred, kept, &part->entries, base_get_le64(id), by_id)
+        if (memcmp(kept->id, id, ID_LEN) == 0)
+            return kept;
+    return NULL;
 }
 
 void repli_deferred_unlist(struct repli_batchlog *part, struct repli_deferred *kept)
 {
-    if (!kept->later_prev)
-        return;
-    *kept->later_prev = kept->later;
-    if (kept->later)
-        kept->later->later_prev = kept->later_prev;
-    else
-        part->last = kept->later_prev;
-    kept->later = NULL;
-    kept->later_prev = NULL;
+    if (kept->listed)
+        TAILQ_REMOVE(&part->replay_list, kept, replay_link);
+    kept->listed = false;
 }
 
 void repli_deferred_schedule_replay(struct repl *repl, struct repli_deferred *kept)
@@ -73,10 +67,8 @@ void repli_deferred_schedule_replay(struct repl *repl, struct repli_deferred *ke
     struct repli_batchlog *part = repl->batchlog;
     repli_deferred_unlist(part, kept);
     kept->due_ns = repli_now(repl) + 2 * repl->config.write_timeout_ns;
-    kept->later = NULL;
-    kept->later_prev = part->last;
-    *part->last = kept;
-    part->last = &kept->later;
+    TAILQ_INSERT_TAIL(&part->replay_list, kept, replay_link);
+    kept->listed = true;
     repli_batchlog_arm(repl);
 }
 
@@ -87,21 +79,18 @@ static struct repli_deferred *entry_new(struct repl *repl, const uint8_t id[ID_L
     if (!kept)
         return NULL;
     memcpy(kept->id, id, ID_LEN);
-    struct repli_deferred **at = find_entry(part, id);
-    BASE_ASSERT(!*at);
-    *at = kept;
-    repl->stats.batches_kept = ++part->count;
+    BASE_ASSERT(!find_entry(part, id));
+    base_hash_insert(&part->entries, &kept->by_id, base_get_le64(id));
+    repl->stats.batches_kept = part->entries.count;
     return kept;
 }
 
 static void entry_free(struct repl *repl, struct repli_deferred *kept)
 {
     struct repli_batchlog *part = repl->batchlog;
-    struct repli_deferred **at = find_entry(part, kept->id);
-    BASE_ASSERT(*at == kept && part->count > 0);
-    *at = kept->next;
+    base_hash_remove(&part->entries, &kept->by_id);
     repli_deferred_unlist(part, kept);
-    repl->stats.batches_kept = --part->count;
+    repl->stats.batches_kept = part->entries.count;
     free(kept);
 }
 
@@ -245,7 +234,7 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
     base_buf_init(&value, SIZE_MAX);
     base_buf_init(&pkey, REPLI_DEFERRED_PKEY_MAX);
     *kept = NULL;
-    int rc = repl->batchlog->count < ENTRIES_MAX ? BASE_OK : BASE_E_OVERLOADED;
+    int rc = repl->batchlog->entries.count < ENTRIES_MAX ? BASE_OK : BASE_E_OVERLOADED;
     if (rc == BASE_OK)
         rc = repli_deferred_value_put(&value, (int64_t)base_get_le64(head + ID_LEN), mutation_count,
                                       mutations);
@@ -328,7 +317,7 @@ static int store_batch(struct repl *repl, struct put_op *op, const uint8_t head[
 
 enum repli_deferred_state repli_batchlog_find(const struct repl *repl, const uint8_t id[ID_LEN])
 {
-    const struct repli_deferred *kept = *find_entry(repl->batchlog, id);
+    const struct repli_deferred *kept = find_entry(repl->batchlog, id);
     return !kept          ? REPLI_DEFERRED_ABSENT
            : kept->stored ? REPLI_DEFERRED_STORED
                           : REPLI_DEFERRED_WRITING;
@@ -336,7 +325,7 @@ enum repli_deferred_state repli_batchlog_find(const struct repl *repl, const uin
 
 bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[ID_LEN])
 {
-    const struct repli_deferred *kept = *find_entry(repl->batchlog, id);
+    const struct repli_deferred *kept = find_entry(repl->batchlog, id);
     return kept && kept->stored && kept->applied_epoch && kept->applied_epoch >= repl->ring->fence;
 }
 
@@ -406,7 +395,7 @@ bool repli_batchlog_done(struct repl *repl, struct base_slice ids)
         return !f; /* if out of memory, the batches will be replayed instead */
     }
     for (size_t at = 0; at < ids.len; at += ID_LEN) {
-        struct repli_deferred *kept = *find_entry(repl->batchlog, ids.data + at);
+        struct repli_deferred *kept = find_entry(repl->batchlog, ids.data + at);
         if (!kept)
             continue;
         kept->done = true;
@@ -502,7 +491,7 @@ static void scanned(struct repl *repl, struct scan_op *scan)
     struct repli_batchlog *part = repl->batchlog;
     int rc = scan->store_op.rc;
     for (size_t at = 0; rc == BASE_OK && at < scan->ids.len; at += ID_LEN) {
-        if (*find_entry(part, scan->ids.data + at)) /* added during the scan */
+        if (find_entry(part, scan->ids.data + at)) /* added during the scan */
             continue;
         struct repli_deferred *kept = entry_new(repl, scan->ids.data + at);
         if (kept) {
@@ -565,7 +554,7 @@ static int batchlog_open(struct repl *repl, struct base_err *err)
     repl->batchlog = calloc(1, sizeof *repl->batchlog);
     if (!repl->batchlog)
         return base_err_no_memory(err, "cluster: batchlog");
-    repl->batchlog->last = &repl->batchlog->first;
+    TAILQ_INIT(&repl->batchlog->replay_list);
     repl->batchlog->timer.fired = repli_batchlog_replay_due;
     repl->batchlog->scan_timer.fired = scan;
     return BASE_OK;
@@ -587,13 +576,12 @@ static void batchlog_close(struct repl *repl)
         return;
     repli_timer_disarm(repl, &part->timer);
     repli_timer_disarm(repl, &part->scan_timer);
-    for (size_t i = 0; i < REPLI_DEFERRED_BUCKETS; i++) {
-        for (struct repli_deferred *kept = part->buckets[i], *next; kept; kept = next) {
-            next = kept->next;
-            BASE_ASSERT(!kept->busy);
-            free(kept);
-        }
+    BASE_HASH_FOREACH (struct repli_deferred, kept, &part->entries, by_id) {
+        BASE_ASSERT(!kept->busy);
+        base_hash_remove(&part->entries, &kept->by_id);
+        free(kept);
     }
+    base_hash_fini(&part->entries);
     free(part);
     repl->batchlog = NULL;
 }

@@ -3,29 +3,28 @@
 #ifndef REPLICATION_WRITE_BATCHLOG_PRIVATE_H
 #define REPLICATION_WRITE_BATCHLOG_PRIVATE_H
 
+#include <sys/queue.h>
+
 #include "replication/write/write_private.h"
 
-#define REPLI_DEFERRED_BUCKETS 16384u
 #define REPLI_DEFERRED_PKEY_MAX (8 + 2 * REPLI_BATCH_ID_LEN + 2)
 
 /* A batchlog entry that is in the local store or is being written to it. */
 struct repli_deferred {
-    struct repli_deferred *next; /* hash chain */
-    struct repli_deferred *later,
-        /* replay list, ordered by due_ns; later_prev is NULL if the entry is not in it */
-        **later_prev;
+    struct base_hash_entry by_id;
+    TAILQ_ENTRY(repli_deferred) replay_link;
     uint8_t id[REPLI_BATCH_ID_LEN];
     uint64_t due_ns;
     uint64_t applied_epoch; /* epoch at which its mutations were written together with it, or 0 */
+    bool listed;            /* it is in the replay list */
     bool stored;            /* the row is in the store */
     bool done;              /* BATCH_DONE has arrived; the entry is to be deleted */
     bool busy;              /* a store operation or a replay is in progress */
     struct repli_deferred *next_deleted;
 };
 struct repli_batchlog {
-    struct repli_deferred *buckets[REPLI_DEFERRED_BUCKETS];
-    struct repli_deferred *first, **last; /* replay list, ascending by due_ns */
-    size_t count;
+    struct base_hash_table entries;
+    TAILQ_HEAD(, repli_deferred) replay_list; /* ascending by due_ns */
     unsigned replays;
     bool scanned;
     struct repli_timer timer, scan_timer;

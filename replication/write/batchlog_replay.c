@@ -187,8 +187,9 @@ static void replay(struct repl *repl, struct repli_deferred *kept)
 void repli_batchlog_arm(struct repl *repl)
 {
     struct repli_batchlog *part = repl->batchlog;
-    if (part->first && part->replays < REPLAYS_MAX && !repl->closing)
-        repli_timer_arm(repl, &part->timer, part->first->due_ns);
+    const struct repli_deferred *first = TAILQ_FIRST(&part->replay_list);
+    if (first && part->replays < REPLAYS_MAX && !repl->closing)
+        repli_timer_arm(repl, &part->timer, first->due_ns);
 }
 
 /* Starts only one replay per timer event, so that ports that return DONE cannot cause recursion. */
@@ -196,7 +197,8 @@ void repli_batchlog_replay_due(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_batchlog *part = repl->batchlog;
     (void)timer;
-    if (part->first && part->first->due_ns <= repli_now(repl) && part->replays < REPLAYS_MAX)
-        replay(repl, part->first);
+    struct repli_deferred *first = TAILQ_FIRST(&part->replay_list);
+    if (first && first->due_ns <= repli_now(repl) && part->replays < REPLAYS_MAX)
+        replay(repl, first);
     repli_batchlog_arm(repl);
 }

@@ -111,18 +111,16 @@ void repli_hint_dispatch_soon(struct repl *repl, struct repli_hint_host *host, u
 
 void repli_hint_dispatch_all(struct repl *repl)
 {
-    for (size_t i = 0; i < REPLI_HINT_BUCKETS; i++)
-        for (struct repli_hint_host *host = repl->hints->buckets[i]; host; host = host->next)
-            if (!repli_timer_is_armed(&host->timer))
-                repli_hint_dispatch(repl, host);
+    for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next)
+        if (!repli_timer_is_armed(&host->timer))
+            repli_hint_dispatch(repl, host);
 }
 
 static void dispatch_waiting(struct repl *repl)
 {
-    for (size_t i = 0; i < REPLI_HINT_BUCKETS; i++)
-        for (struct repli_hint_host *host = repl->hints->buckets[i]; host; host = host->next)
-            if (host->waiting && repl->hints->passes < REPLI_HINT_PASSES_MAX)
-                repli_hint_dispatch(repl, host);
+    for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next)
+        if (host->waiting && repl->hints->passes < REPLI_HINT_PASSES_MAX)
+            repli_hint_dispatch(repl, host);
 }
 
 static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
@@ -616,9 +614,8 @@ void repl_hints_truncate(struct repl *repl, struct base_uuid host_id)
     if (repli_is_coordinator_only(repl))
         return;
     repli_event_begin(repl);
-    for (size_t i = 0; i < REPLI_HINT_BUCKETS; i++)
-        for (struct repli_hint_host *host = repl->hints->buckets[i]; host; host = host->next)
-            if (base_uuid_equal(host_id, all) || base_uuid_equal(host_id, host->host_id))
-                truncate_host(repl, host);
+    for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next)
+        if (base_uuid_equal(host_id, all) || base_uuid_equal(host_id, host->host_id))
+            truncate_host(repl, host);
     repli_event_end(repl);
 }

@@ -54,18 +54,20 @@ static int forward_hint(struct repl *repl, struct base_uuid host_id, int64_t def
 
 /* Target hosts. */
 
-static unsigned bucket_of(struct base_uuid host_id)
+static uint64_t hash_host_id(struct base_uuid host_id)
 {
     return host_id.b[15] ^ host_id.b[3] ^ host_id.b[9];
 }
 
 struct repli_hint_host *repli_hint_host_find(const struct repl *repl, struct base_uuid host_id)
 {
-    struct repli_hint_host *host =
-        repl->hints ? repl->hints->buckets[bucket_of(host_id) % REPLI_HINT_BUCKETS] : NULL;
-    while (host && !base_uuid_equal(host->host_id, host_id))
-        host = host->next;
-    return host;
+    if (!repl->hints)
+        return NULL;
+    BASE_HASH_FOREACH_MATCH (struct repli_hint_host, host, &repl->hints->hosts_by_id,
+                             hash_host_id(host_id), by_id)
+        if (base_uuid_equal(host->host_id, host_id))
+            return host;
+    return NULL;
 }
 
 static void host_timer_fired(struct repl *repl, struct repli_timer *timer)
@@ -91,16 +93,14 @@ static struct repli_hint_host *host_get(struct repl *repl, struct base_uuid host
     memcpy(host->pkey, pkey.data, pkey.len);
     host->pkey_len = pkey.len;
     base_buf_fini(&pkey);
-    struct repli_hint_host **bucket =
-        &repl->hints->buckets[bucket_of(host_id) % REPLI_HINT_BUCKETS];
     host->repl = repl;
     host->host_id = host_id;
     host->puts_end = &host->puts;
     host->expiry_s = INT64_MAX;
     host->timer.fired = host_timer_fired;
-    host->next = *bucket;
-    *bucket = host;
-    repl->hints->host_count++;
+    host->next = repl->hints->hosts;
+    repl->hints->hosts = host;
+    base_hash_insert(&repl->hints->hosts_by_id, &host->by_id, hash_host_id(host_id));
     return host;
 }
 
@@ -317,7 +317,7 @@ static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferr
 
 struct repli_forwarded_hint {
     struct repli_call call;
-    struct repli_forwarded_hint *next, **prev;
+    LIST_ENTRY(repli_forwarded_hint) link;
     struct base_uuid host_id, tried[FORWARD_TRIES_MAX];
     unsigned tried_count;
     size_t mutation_count;
@@ -331,9 +331,7 @@ struct repli_forwarded_hint {
 
 static void forwarded_free(struct repli_forwarded_hint *hint)
 {
-    *hint->prev = hint->next;
-    if (hint->next)
-        hint->next->prev = hint->prev;
+    LIST_REMOVE(hint, link);
     base_buf_fini(&hint->body);
     free(hint);
 }
@@ -416,11 +414,7 @@ static int forward_hint(struct repl *repl, struct base_uuid host_id, int64_t def
     if (!hint)
         return BASE_E_NOMEM;
     base_buf_init(&hint->body, SIZE_MAX);
-    hint->next = repl->hints->forwarded;
-    if (hint->next)
-        hint->next->prev = &hint->next;
-    hint->prev = &repl->hints->forwarded;
-    repl->hints->forwarded = hint;
+    LIST_INSERT_HEAD(&repl->hints->forwarded, hint, link);
     hint->host_id = host_id;
     hint->mutation_count = mutation_count;
     hint->deferred_us = deferred_us;
@@ -719,13 +713,11 @@ static void expiry_check(struct repl *repl, struct repli_timer *timer)
 {
     int64_t now_s = repli_now_s(repl);
     bool any = false;
-    for (size_t i = 0; i < REPLI_HINT_BUCKETS; i++) {
-        for (struct repli_hint_host *host = repl->hints->buckets[i]; host; host = host->next) {
-            const bool is_due = host->needs_count || (host->count > 0 && host->expiry_s <= now_s);
-            any |= host->count > 0 || host->needs_count;
-            if (is_due && !host->puts && !host->pass && !host->counting && repl->hints->scanned)
-                count_start(repl, host);
-        }
+    for (struct repli_hint_host *host = repl->hints->hosts; host; host = host->next) {
+        const bool is_due = host->needs_count || (host->count > 0 && host->expiry_s <= now_s);
+        any |= host->count > 0 || host->needs_count;
+        if (is_due && !host->puts && !host->pass && !host->counting && repl->hints->scanned)
+            count_start(repl, host);
     }
     if (any)
         repli_timer_arm_after(repl, timer, EXPIRY_CHECK_NS);
@@ -769,19 +761,18 @@ static void hints_close(struct repl *repl)
         return;
     repli_timer_disarm(repl, &hints->expiry_timer);
     repli_timer_disarm(repl, &hints->scan_timer);
-    while (hints->forwarded) {
-        repli_call_cancel(repl, &hints->forwarded->call);
-        forwarded_free(hints->forwarded);
+    for (struct repli_forwarded_hint *hint; (hint = LIST_FIRST(&hints->forwarded));) {
+        repli_call_cancel(repl, &hint->call);
+        forwarded_free(hint);
     }
-    for (size_t i = 0; i < REPLI_HINT_BUCKETS; i++) {
-        for (struct repli_hint_host *host = hints->buckets[i], *next; host; host = next) {
-            next = host->next;
-            repli_timer_disarm(repl, &host->timer);
-            repli_hint_pass_close(repl, host);
-            BASE_ASSERT(!host->puts);
-            free(host);
-        }
+    for (struct repli_hint_host *host = hints->hosts, *next; host; host = next) {
+        next = host->next;
+        repli_timer_disarm(repl, &host->timer);
+        repli_hint_pass_close(repl, host);
+        BASE_ASSERT(!host->puts);
+        free(host);
     }
+    base_hash_fini(&hints->hosts_by_id);
     free(hints);
     repl->hints = NULL;
 }

@@ -9,6 +9,7 @@
 #define REPLICATION_WRITE_HINTS_PRIVATE_H
 
 #include <stdio.h>
+#include <sys/queue.h>
 
 #include "base/type/key.h"
 #include "replication/core/core.h"
@@ -17,14 +18,14 @@ struct repli_forwarded_hint;
 
 #define REPLI_HINT_CKEY_LEN 10 /* BASE_KEY_NEXT, 8 bytes of time, position byte */
 #define REPLI_HINT_PKEY_MAX (8 + 2 * 16 + 2)
-#define REPLI_HINT_BUCKETS 256u
 #define REPLI_HINT_PASSES_MAX 4u /* hosts that hints are delivered to concurrently */
 
 struct repli_hint_put;
 struct repli_hint_pass;
 
 struct repli_hint_host {
-    struct repli_hint_host *next; /* hash chain */
+    struct base_hash_entry by_id;
+    struct repli_hint_host *next; /* in repli_hints.hosts */
     struct repl *repl;
     struct base_uuid host_id;
     uint8_t pkey[REPLI_HINT_PKEY_MAX];
@@ -41,9 +42,11 @@ struct repli_hint_host {
     struct repli_timer timer;                /* next delivery attempt */
 };
 struct repli_hints {
-    struct repli_hint_host *buckets[REPLI_HINT_BUCKETS];
-    size_t host_count;
-    struct repli_forwarded_hint *forwarded;
+    /* Hosts stay until the subsystem closes. Loops use the list, because the work for one host can
+     * add another, which may reorder the hash table. */
+    struct repli_hint_host *hosts;
+    struct base_hash_table hosts_by_id;
+    LIST_HEAD(, repli_forwarded_hint) forwarded;
     bool scanned, paused;
     /* The ring's fence epoch, and the time at which this node learned of it (or started). Ownership
      * may have changed at that time, so older hints are sent to all current replicas. */

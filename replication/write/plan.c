@@ -17,14 +17,12 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define BUCKETS 64u
-
 struct planner {
     struct repl *repl;
     struct repli_write_op *op;
     struct repl_outcome *outcome;
-    struct repli_replica_batch **buckets; /* units by write set; NULL for a single mutation */
-    struct repli_replica_batch *unit;     /* unit of the previous mutation */
+    struct base_hash_table units;     /* by write set, in the arena of `op` */
+    struct repli_replica_batch *unit; /* unit of the previous mutation */
     bool logged;
     /* The previous mutation's table, cached because most requests write only one. */
     struct base_uuid table_id;
@@ -85,12 +83,12 @@ static bool same_sides(const struct ring_move *a, const struct ring_move *b)
 }
 
 /* Hashes the range's write set, independently of the order of its members. */
-static unsigned bucket_of(const struct ring_range *range)
+static uint64_t hash_write_set(const struct ring_range *range)
 {
     uint64_t sum = 0;
     for (uint16_t i = 0; i < range->write.count; i++)
         sum += (range->write.members[i] + 1u) * UINT64_C(0x9e3779b97f4a7c15);
-    return (unsigned)(sum >> 40) % BUCKETS;
+    return sum >> 40;
 }
 
 static bool unit_takes(const struct planner *p, const struct repli_replica_batch *unit, size_t size)
@@ -111,28 +109,21 @@ static struct repli_replica_batch *new_unit(struct planner *p, const struct ring
     *p->op->units_end = unit;
     p->op->units_end = &unit->next;
     p->op->unit_count++;
-    if (p->buckets) {
-        struct repli_replica_batch **bucket = &p->buckets[bucket_of(range)];
-        unit->bucket_next = *bucket; /* newest first; older units of the same set are full */
-        *bucket = unit;
-    }
+    base_hash_insert(&p->units, &unit->by_write_set, hash_write_set(range));
     return unit;
 }
 
 static struct repli_replica_batch *find_unit(struct planner *p, const struct ring_range *range,
                                              size_t size)
 {
-    struct repli_replica_batch *unit = p->unit;
-    if (unit && unit->range == range && unit_takes(p, unit, size))
-        return unit;
-    if (p->buckets) {
-        for (unit = p->buckets[bucket_of(range)]; unit; unit = unit->bucket_next)
-            if (unit->placement == p->placement && same_set(&unit->range->write, &range->write) &&
-                same_sides(unit->range->move, range->move))
-                break;
-        if (unit && unit_takes(p, unit, size))
-            return unit;
-    }
+    if (p->unit && p->unit->range == range && unit_takes(p, p->unit, size))
+        return p->unit;
+    /* The first match is the newest unit of this write set. The older ones are full. */
+    BASE_HASH_FOREACH_MATCH (struct repli_replica_batch, unit, &p->units, hash_write_set(range),
+                             by_write_set)
+        if (unit->placement == p->placement && same_set(&unit->range->write, &range->write) &&
+            same_sides(unit->range->move, range->move))
+            return unit_takes(p, unit, size) ? unit : new_unit(p, range);
     return new_unit(p, range);
 }
 
@@ -380,11 +371,7 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
     struct planner p = {
         .repl = repl, .op = op, .outcome = outcome, .logged = op->write->what.logged};
     op->epoch = repl_epoch(repl);
-    if (op->write->what.mutation_count > 1) {
-        p.buckets = base_arena_zalloc(&op->arena, BUCKETS * sizeof *p.buckets);
-        if (!p.buckets)
-            return refuse(&p, BASE_E_NOMEM, "write: out of memory");
-    }
+    p.units.arena = &op->arena;
     int rc = sort_mutations(&p, op->write->what.mutations, op->write->what.mutation_count);
     for (struct repli_replica_batch *unit = op->units; rc == BASE_OK && unit; unit = unit->next)
         rc = add_replicas(&p, unit);

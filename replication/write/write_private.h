@@ -67,7 +67,8 @@ struct repli_segment { /* contiguous mutations in the request's buffer */
 /* A unit: mutations with the same replicas, sent to each of them in one message. */
 struct repli_replica_batch {
     struct repli_write_op *op;
-    struct repli_replica_batch *next, *bucket_next;
+    struct repli_replica_batch *next;
+    struct base_hash_entry by_write_set; /* used during planning */
     /* Used only during planning. */
     struct ring_placement *placement;
     const struct ring_range *range;

@@ -45,7 +45,7 @@ static void clear_seen(struct serveri_native *native)
     base_arena_fini(&e->arena);
     free(e->members);
     e->members = NULL;
-    e->member_count = 0;
+    e->member_count = e->member_cap = 0;
     e->things = NULL;
     e->thing_count = 0;
     e->primed = false;
@@ -266,12 +266,11 @@ static struct serveri_member_seen *member_seen(struct serveri_native_events *e,
     for (size_t i = 0; i < e->member_count; i++)
         if (base_uuid_equal(e->members[i].host_id, host_id))
             return &e->members[i];
-    struct serveri_member_seen *wider = realloc(e->members, (e->member_count + 1) * sizeof *wider);
-    if (!wider)
+    if (base_array_reserve((void **)&e->members, &e->member_cap, e->member_count + 1,
+                           sizeof *e->members) != BASE_OK)
         return NULL;
-    e->members = wider;
-    wider[e->member_count] = (struct serveri_member_seen){.host_id = host_id};
-    return &wider[e->member_count++];
+    e->members[e->member_count] = (struct serveri_member_seen){.host_id = host_id};
+    return &e->members[e->member_count++];
 }
 
 static bool is_same_endpoint(const struct repl_native *a, const struct repl_native *b)

@@ -22,14 +22,9 @@
 
 #include <stdio.h>
 
-enum { ADDRESS_BUCKETS = 1024, SHARE_MIN = 128 << 10, EXEMPT_BYTES = 32 << 10 };
+enum { SHARE_MIN = 128 << 10, EXEMPT_BYTES = 32 << 10 };
 
 /* Addresses. */
-
-static size_t bucket_of(const char *text)
-{
-    return base_checksum((const uint8_t *)text, strlen(text)) % ADDRESS_BUCKETS;
-}
 
 static size_t share_of(size_t total, uint64_t asked)
 {
@@ -37,8 +32,7 @@ static size_t share_of(size_t total, uint64_t asked)
     return share < SHARE_MIN ? SHARE_MIN : share;
 }
 
-int serveri_limits_init(struct serveri_native_limits *limits, const struct nodei_settings *s,
-                        struct base_err *err)
+void serveri_limits_init(struct serveri_native_limits *limits, const struct nodei_settings *s)
 {
     *limits = (struct serveri_native_limits){0};
     limits->max[SERVERI_POOL_REQUESTS] = s->native_transport_max_request_data;
@@ -47,35 +41,32 @@ int serveri_limits_init(struct serveri_native_limits *limits, const struct nodei
         share_of(limits->max[SERVERI_POOL_REQUESTS], s->native_request_data_per_address_max);
     limits->share[SERVERI_POOL_RESPONSES] =
         share_of(limits->max[SERVERI_POOL_RESPONSES], s->native_response_data_per_address_max);
-    limits->waiting_end = &limits->waiting;
-    limits->addresses = calloc(ADDRESS_BUCKETS, sizeof *limits->addresses);
-    return limits->addresses ? BASE_OK : base_err_no_memory(err, "native protocol");
+    TAILQ_INIT(&limits->waiting);
 }
 
 void serveri_limits_fini(struct serveri_native_limits *limits)
 {
-    BASE_ASSERT(limits->address_count == 0 && !limits->waiting);
-    free(limits->addresses);
-    limits->addresses = NULL;
+    BASE_ASSERT(limits->addresses.count == 0 && TAILQ_EMPTY(&limits->waiting));
+    base_hash_fini(&limits->addresses);
 }
 
 struct serveri_native_address *serveri_limits_acquire_address(struct serveri_native_limits *limits,
                                                               const char *text)
 {
-    struct serveri_native_address **bucket = &limits->addresses[bucket_of(text)], *a = *bucket;
-    while (a && strcmp(a->text, text) != 0)
-        a = a->chain;
-    if (!a) {
-        a = calloc(1, sizeof *a);
-        if (!a)
-            return NULL;
-        snprintf(a->text, sizeof a->text, "%s", text);
-        a->waiting_end = &a->waiting;
-        a->chain = *bucket;
-        *bucket = a;
-        limits->address_count++;
+    const uint64_t hash = base_checksum(text, strlen(text));
+    BASE_HASH_FOREACH_MATCH (struct serveri_native_address, a, &limits->addresses, hash, by_text) {
+        if (strcmp(a->text, text) == 0) {
+            a->refs++;
+            return a;
+        }
     }
-    a->refs++;
+    struct serveri_native_address *a = calloc(1, sizeof *a);
+    if (!a)
+        return NULL;
+    snprintf(a->text, sizeof a->text, "%s", text);
+    TAILQ_INIT(&a->waiting);
+    base_hash_insert(&limits->addresses, &a->by_text, hash);
+    a->refs = 1;
     return a;
 }
 
@@ -85,14 +76,10 @@ void serveri_limits_release_address(struct serveri_native_limits *limits,
     BASE_ASSERT(a->refs > 0);
     if (--a->refs > 0)
         return;
-    BASE_ASSERT(!a->waiting && !a->queued && a->connections == 0);
+    BASE_ASSERT(TAILQ_EMPTY(&a->waiting) && !a->queued && a->connections == 0);
     for (size_t i = 0; i < SERVERI_POOLS; i++)
         BASE_ASSERT(a->use.held[i] == 0);
-    struct serveri_native_address **at = &limits->addresses[bucket_of(a->text)];
-    while (*at != a)
-        at = &(*at)->chain;
-    *at = a->chain;
-    limits->address_count--;
+    base_hash_remove(&limits->addresses, &a->by_text);
     free(a);
 }
 
@@ -101,7 +88,7 @@ void serveri_limits_release_address(struct serveri_native_limits *limits,
 /* The resumption is deferred because the loop has other work in this iteration. */
 void serveri_limits_resume_soon(struct serveri_native *native)
 {
-    if (native->limits.waiting && !native->again.armed)
+    if (!TAILQ_EMPTY(&native->limits.waiting) && !native->again.armed)
         net_loop_arm(native->loop, &native->again, 1);
 }
 
@@ -227,21 +214,14 @@ static void queue_address(struct serveri_native_limits *limits, struct serveri_n
 {
     BASE_ASSERT(!a->queued);
     a->queued = true;
-    a->next_waiting = NULL;
-    *limits->waiting_end = a;
-    limits->waiting_end = &a->next_waiting;
+    TAILQ_INSERT_TAIL(&limits->waiting, a, waiting_link);
     limits->waiting_addresses++;
 }
 
 static void unqueue_address(struct serveri_native_limits *limits, struct serveri_native_address *a)
 {
-    struct serveri_native_address **at = &limits->waiting;
-    while (*at != a)
-        at = &(*at)->next_waiting;
-    *at = a->next_waiting;
-    if (!a->next_waiting)
-        limits->waiting_end = at;
-    a->next_waiting = NULL;
+    BASE_ASSERT(a->queued);
+    TAILQ_REMOVE(&limits->waiting, a, waiting_link);
     a->queued = false;
     limits->waiting_addresses--;
 }
@@ -252,9 +232,7 @@ void serveri_limits_enqueue(struct serveri_native_conn *conn)
     if (conn->waits)
         return;
     conn->waits = true;
-    conn->waiting_next = NULL;
-    *a->waiting_end = conn;
-    a->waiting_end = &conn->waiting_next;
+    TAILQ_INSERT_TAIL(&a->waiting, conn, waiting_link);
     conn->native->limits.waiting_conns++;
     if (!a->queued)
         queue_address(&conn->native->limits, a);
@@ -266,16 +244,10 @@ void serveri_limits_dequeue(struct serveri_native_conn *conn)
     conn->held_back = false;
     if (!conn->waits)
         return;
-    struct serveri_native_conn **at = &a->waiting;
-    while (*at != conn)
-        at = &(*at)->waiting_next;
-    *at = conn->waiting_next;
-    if (!conn->waiting_next)
-        a->waiting_end = at;
-    conn->waiting_next = NULL;
+    TAILQ_REMOVE(&a->waiting, conn, waiting_link);
     conn->waits = false;
     conn->native->limits.waiting_conns--;
-    if (!a->waiting)
+    if (TAILQ_EMPTY(&a->waiting))
         unqueue_address(&conn->native->limits, a);
 }
 
@@ -286,9 +258,9 @@ void serveri_limits_resume(struct serveri_native *native)
 {
     struct serveri_native_limits *limits = &native->limits;
     size_t refused = 0;
-    for (size_t left = limits->waiting_conns; left > 0 && limits->waiting; left--) {
-        struct serveri_native_address *a = limits->waiting;
-        struct serveri_native_conn *conn = a->waiting;
+    for (size_t left = limits->waiting_conns; left > 0 && !TAILQ_EMPTY(&limits->waiting); left--) {
+        struct serveri_native_address *a = TAILQ_FIRST(&limits->waiting);
+        struct serveri_native_conn *conn = TAILQ_FIRST(&a->waiting);
         unqueue_address(limits, a);
         queue_address(limits, a); /* moves it to the back */
         enum serveri_capacity room = serveri_conn_check_capacity(conn);

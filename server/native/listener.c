@@ -188,11 +188,10 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     serveri_events_init(native);
     struct net_stream_server_config config = server_config(node);
     config.ctx = native;
-    int rc = serveri_limits_init(&native->limits, &node->settings, err);
-    if (rc == BASE_OK)
-        rc = serveri_prepared_cache_init(&native->prepared, node->settings.prepared_statements_size,
-                                         err);
-    if (rc == BASE_OK && base_buf_reserve(&native->receive, RECEIVE_SIZE) != BASE_OK)
+    serveri_limits_init(&native->limits, &node->settings);
+    serveri_prepared_cache_init(&native->prepared, node->settings.prepared_statements_size);
+    int rc = BASE_OK;
+    if (base_buf_reserve(&native->receive, RECEIVE_SIZE) != BASE_OK)
         rc = base_err_no_memory(err, "native protocol");
     if (rc == BASE_OK)
         rc = net_stream_server_open(native->loop, &config, &native->server, err);
@@ -268,7 +267,7 @@ void serveri_native_get_stats(const struct serveri_native *native, struct nodei_
     out->response_bytes = native->limits.use.held[SERVERI_POOL_RESPONSES];
     out->read_bytes = native->node->cluster->read_admission.held;
     out->reads_waiting = native->node->cluster->read_admission.waiting_count;
-    out->prepared = native->prepared.count;
+    out->prepared = native->prepared.entries.count;
     out->prepared_bytes = native->prepared.size_bytes;
     out->prepared_evicted = native->prepared.evicted;
 }
@@ -287,9 +286,10 @@ void serveri_native_prepared(const struct serveri_native *native, uint64_t *coun
                                           struct base_slice keyspace, struct base_slice text),
                              void *ctx)
 {
-    *count = native->prepared.count;
+    *count = native->prepared.entries.count;
     *evicted = native->prepared.evicted;
-    for (const struct serveri_prepared *p = each ? native->prepared.newest : NULL; p; p = p->older)
+    for (const struct serveri_prepared *p = TAILQ_FIRST(&native->prepared.lru); p && each;
+         p = TAILQ_NEXT(p, lru_link))
         each(ctx, base_slice(p->id, sizeof p->id), p->keyspace, p->text);
 }
 

@@ -15,6 +15,9 @@
 #ifndef SERVER_NATIVE_NATIVE_PRIVATE_H
 #define SERVER_NATIVE_NATIVE_PRIVATE_H
 
+#include <sys/queue.h>
+
+#include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "net/byte_stream.h"
 #include "node/auth/rights.h"
@@ -35,10 +38,10 @@ struct serveri_prepared {
     uint8_t metadata_id[BASE_DIGEST_LEN], binds_id[BASE_DIGEST_LEN];
     uint8_t definition_id[BASE_DIGEST_LEN]; /* digest of its tables' definitions */
     unsigned refs;                          /* the cache and requests in progress */
-    struct serveri_prepared *chain;         /* next in the hash bucket */
-    struct serveri_prepared *newer, *older; /* LRU list */
-    struct serveri_prepared_cache *cache;   /* NULL if it is not cached */
-    struct base_slice text, keyspace;       /* owned; the keyspace at PREPARE time */
+    struct base_hash_entry by_id;
+    TAILQ_ENTRY(serveri_prepared) lru_link;
+    struct serveri_prepared_cache *cache; /* NULL if it is not cached */
+    struct base_slice text, keyspace;     /* owned; the keyspace at PREPARE time */
     uint64_t epoch;
     /* The next three are released once the schema has changed and no request uses the entry. */
     struct base_arena arena;    /* holds the syntax tree and `prepared` */
@@ -51,14 +54,13 @@ struct serveri_prepared {
     bool columns_moved, binds_moved;
 };
 struct serveri_prepared_cache {
-    struct serveri_prepared **buckets;
-    size_t bucket_count, count, size_bytes, size_bytes_max;
-    struct serveri_prepared *newest, *oldest;
+    struct base_hash_table entries;
+    TAILQ_HEAD(serveri_prepared_list, serveri_prepared) lru; /* most recently used first */
+    size_t size_bytes, size_bytes_max;
     uint64_t evicted;
     uint64_t epoch; /* the schema epoch that was last reported */
 };
-BASE_MUST int serveri_prepared_cache_init(struct serveri_prepared_cache *cache,
-                                          size_t size_bytes_max, struct base_err *err);
+void serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t size_bytes_max);
 void serveri_prepared_cache_fini(struct serveri_prepared_cache *cache);
 /* Appends to `buf` a fingerprint of those parts of a table's definition that prepared statements
  * depend on, including user types and their fields. When these change, Cassandra invalidates the
@@ -151,23 +153,23 @@ struct serveri_native_use {
 };
 /* The state that all connections from one client address share. */
 struct serveri_native_address {
-    struct serveri_native_address *chain, *next_waiting;
-    struct serveri_native_conn *waiting, **waiting_end; /* FIFO of waiting connections */
+    struct base_hash_entry by_text;
+    TAILQ_ENTRY(serveri_native_address) waiting_link;
+    TAILQ_HEAD(, serveri_native_conn) waiting; /* FIFO of waiting connections */
     char text[80];
     size_t refs, connections;
     struct serveri_native_use use;
     bool queued; /* it is in the queue of waiting addresses */
 };
 struct serveri_native_limits {
-    struct serveri_native_address **addresses; /* hash table, keyed by `text` */
-    size_t address_count;
+    struct base_hash_table addresses;                /* by `text` */
     size_t max[SERVERI_POOLS], share[SERVERI_POOLS]; /* bytes for the node; for one address */
     struct serveri_native_use use;
-    struct serveri_native_address *waiting, **waiting_end;
+    TAILQ_HEAD(, serveri_native_address) waiting;
     size_t waiting_addresses, waiting_conns;
 };
-BASE_MUST int serveri_limits_init(struct serveri_native_limits *limits,
-                                  const struct nodei_settings *settings, struct base_err *err);
+void serveri_limits_init(struct serveri_native_limits *limits,
+                         const struct nodei_settings *settings);
 void serveri_limits_fini(struct serveri_native_limits *limits);
 /* Finds or creates the entry of an address and returns a reference, which
  * serveri_limits_release_address() drops. Returns NULL if out of memory. */
@@ -248,7 +250,7 @@ struct serveri_native_conn {
     size_t need;       /* bytes of capacity that it waits for */
     struct serveri_native_address *address;
     struct serveri_native_use use;
-    struct serveri_native_conn *waiting_next; /* next in its address's wait queue */
+    TAILQ_ENTRY(serveri_native_conn) waiting_link; /* in its address's wait queue */
     /* Queued until other connections release memory, or until the next loop iteration. */
     bool waits;
     /* Paused until the client reads its responses, its requests end, or its role has been read. */
@@ -356,7 +358,7 @@ struct serveri_native_events {
     size_t thing_count;
     struct base_arena arena;
     struct serveri_member_seen *members; /* identified by host id */
-    size_t member_count;
+    size_t member_count, member_cap;
     struct net_timer timer;
     uint64_t waiting_since_ns; /* start of the wait for schema agreement, or 0 */
     bool primed;

@@ -21,18 +21,10 @@
 #include "node/system/system.h"
 #include "server/native/native_private.h"
 
-enum { BUCKETS = 4096 };
-
-int serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t size_bytes_max,
-                                struct base_err *err)
+void serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t size_bytes_max)
 {
-    memset(cache, 0, sizeof *cache);
-    cache->size_bytes_max = size_bytes_max;
-    cache->buckets = calloc(BUCKETS, sizeof *cache->buckets);
-    if (!cache->buckets)
-        return base_err_no_memory(err, "prepared statements");
-    cache->bucket_count = BUCKETS;
-    return BASE_OK;
+    *cache = (struct serveri_prepared_cache){.size_bytes_max = size_bytes_max};
+    TAILQ_INIT(&cache->lru);
 }
 
 static void release_plan(struct serveri_prepared *p)
@@ -80,7 +72,8 @@ void serveri_prepared_on_schema_change(struct serveri_prepared_cache *cache, uin
     if (cache->epoch == epoch)
         return;
     cache->epoch = epoch;
-    for (struct serveri_prepared *p = cache->newest; p; p = p->older) {
+    struct serveri_prepared *p;
+    TAILQ_FOREACH (p, &cache->lru, lru_link) {
         p->outdated = p->outdated || p->epoch != epoch;
         if (p->outdated && p->refs == 1)
             drop_outdated_plan(p);
@@ -89,37 +82,19 @@ void serveri_prepared_on_schema_change(struct serveri_prepared_cache *cache, uin
 
 /* Hash table and LRU list. */
 
-static struct serveri_prepared **bucket_of(struct serveri_prepared_cache *cache,
-                                           const uint8_t id[BASE_DIGEST_LEN])
+static void mark_used(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
-    return &cache->buckets[base_get_le64(id) % cache->bucket_count];
-}
-
-static void unlink_use(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
-{
-    *(p->newer ? &p->newer->older : &cache->newest) = p->older;
-    *(p->older ? &p->older->newer : &cache->oldest) = p->newer;
-    p->newer = p->older = NULL;
-}
-
-static void link_use(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
-{
-    p->older = cache->newest;
-    *(p->older ? &p->older->newer : &cache->oldest) = p;
-    cache->newest = p;
+    if (TAILQ_FIRST(&cache->lru) != p) {
+        TAILQ_REMOVE(&cache->lru, p, lru_link);
+        TAILQ_INSERT_HEAD(&cache->lru, p, lru_link);
+    }
 }
 
 static void remove_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
-    struct serveri_prepared **at = bucket_of(cache, p->id);
-    while (*at != p) {
-        BASE_ASSERT(*at);
-        at = &(*at)->chain;
-    }
-    *at = p->chain;
-    unlink_use(cache, p);
-    BASE_ASSERT(cache->count > 0 && cache->size_bytes >= p->size_bytes);
-    cache->count--;
+    base_hash_remove(&cache->entries, &p->by_id);
+    TAILQ_REMOVE(&cache->lru, p, lru_link);
+    BASE_ASSERT(cache->size_bytes >= p->size_bytes);
     cache->size_bytes -= p->size_bytes;
     p->cache = NULL;
     serveri_prepared_release(p);
@@ -128,35 +103,31 @@ static void remove_entry(struct serveri_prepared_cache *cache, struct serveri_pr
 /* Inserts `p`, adds a reference for the cache, and evicts other entries to meet the size limit. */
 static void insert_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *p)
 {
-    struct serveri_prepared **bucket = bucket_of(cache, p->id);
     p->refs++;
     p->cache = cache;
-    p->chain = *bucket;
-    *bucket = p;
-    link_use(cache, p);
-    cache->count++;
+    base_hash_insert(&cache->entries, &p->by_id, base_get_le64(p->id));
+    TAILQ_INSERT_HEAD(&cache->lru, p, lru_link);
     cache->size_bytes += p->size_bytes;
-    while (cache->size_bytes > cache->size_bytes_max && cache->oldest != p) {
-        remove_entry(cache, cache->oldest);
+    while (cache->size_bytes > cache->size_bytes_max && cache->entries.count > 1) {
+        remove_entry(cache, TAILQ_LAST(&cache->lru, serveri_prepared_list));
         cache->evicted++;
     }
 }
 
 void serveri_prepared_cache_fini(struct serveri_prepared_cache *cache)
 {
-    while (cache->oldest)
-        remove_entry(cache, cache->oldest);
-    free(cache->buckets);
-    cache->buckets = NULL;
+    BASE_HASH_FOREACH (struct serveri_prepared, p, &cache->entries, by_id)
+        remove_entry(cache, p);
+    base_hash_fini(&cache->entries);
 }
 
 static struct serveri_prepared *find_prepared(struct serveri_prepared_cache *cache,
                                               const uint8_t id[BASE_DIGEST_LEN])
 {
-    struct serveri_prepared *p = *bucket_of(cache, id);
-    while (p && memcmp(p->id, id, BASE_DIGEST_LEN) != 0)
-        p = p->chain;
-    return p;
+    BASE_HASH_FOREACH_MATCH (struct serveri_prepared, p, &cache->entries, base_get_le64(id), by_id)
+        if (memcmp(p->id, id, BASE_DIGEST_LEN) == 0)
+            return p;
+    return NULL;
 }
 
 /* Preparing. */
@@ -312,8 +283,7 @@ struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *
         serveri_prepared_release(made);
         made = old;
         made->refs++;
-        unlink_use(cache, made);
-        link_use(cache, made);
+        mark_used(cache, made);
     } else if (old) {
         replace(cache, old, made);
     } else {
@@ -347,10 +317,7 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
     if (p->epoch != node_schema_epoch(node))
         return reprepare(cache, node, p);
     p->refs++;
-    if (cache->newest != p) {
-        unlink_use(cache, p);
-        link_use(cache, p);
-    }
+    mark_used(cache, p);
     return p;
 }
 

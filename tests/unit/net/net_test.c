@@ -506,8 +506,8 @@ static uint64_t last_due;
 static unsigned many_fired;
 static void on_one_of_many(struct net_timer *timer)
 {
-    ck_assert_uint_ge(timer->due_ns, last_due);
-    last_due = timer->due_ns;
+    ck_assert_uint_ge(timer->entry.due_ns, last_due);
+    last_due = timer->entry.due_ns;
     many_fired++;
 }
 static void on_all_due(struct net_timer *timer)

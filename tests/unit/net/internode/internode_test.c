@@ -496,14 +496,14 @@ START_TEST(many_peers)
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1000, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.undelivered, 200, PEER_TIMEOUT_MS));
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
-    ck_assert_uint_eq(a.internode->peer_count, 201);
+    ck_assert_uint_eq(a.internode->peers_by_address.count, 201);
     neti_peers_evict_idle(a.internode, neti_now(a.internode));
-    ck_assert_uint_eq(a.internode->peer_count, 201);
+    ck_assert_uint_eq(a.internode->peers_by_address.count, 201);
     for (struct neti_peer *peer = a.internode->peers; peer; peer = peer->next)
         if (peer->port == 1)
             peer->used_ns -= NETI_PEER_IDLE_NS;
     neti_peers_evict_idle(a.internode, neti_now(a.internode));
-    ck_assert_uint_eq(a.internode->peer_count, 1);
+    ck_assert_uint_eq(a.internode->peers_by_address.count, 1);
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1001, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert_int_eq(peer_send(&a, "127.0.1.1:1", 1, 0, 1002, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, 2, PEER_TIMEOUT_MS));

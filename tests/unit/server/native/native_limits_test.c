@@ -29,7 +29,7 @@ static void look(void *ctx, struct repl *repl)
     *(struct held *)ctx =
         (struct held){native->limits.use.held[SERVERI_POOL_REQUESTS],
                       native->limits.use.held[SERVERI_POOL_RESPONSES], (size_t)native->stats.paused,
-                      native->limits.address_count, (size_t)native->stats.connections_timed_out};
+                      native->limits.addresses.count, (size_t)native->stats.connections_timed_out};
 }
 
 static struct held held(void)

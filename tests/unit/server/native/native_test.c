@@ -374,8 +374,9 @@ static void look_at_prepared(void *ctx, struct repl *repl)
         &serveri_native_get_state(daemons[0].node->cluster)->prepared;
     struct kept *kept = ctx;
     (void)repl;
-    *kept = (struct kept){.statements = cache->count, .bytes = cache->size_bytes};
-    for (const struct serveri_prepared *p = cache->newest; p; p = p->older) {
+    *kept = (struct kept){.statements = cache->entries.count, .bytes = cache->size_bytes};
+    const struct serveri_prepared *p;
+    TAILQ_FOREACH (p, &cache->lru, lru_link) {
         kept->prepared += p->prepared || p->schema || p->arena.size_bytes;
         kept->bytes -= p->size_bytes;
     }
