@@ -9,4 +9,5 @@ const struct nodei_service *const nodei_services[] = {
     &nodei_system_keyspaces_service,
     &nodei_spans_service,
     &nodei_auth_service,
+    NULL,
 };
