@@ -2,10 +2,10 @@
 noinst_LTLIBRARIES += libreplication.la
 libreplication_la_LIBADD =
 libreplication_la_SOURCES = \
+	replication/availability.c \
 	replication/core/addresses.c \
 	replication/core/addresses.h \
 	replication/core/admission.c \
-	replication/core/rpc.c \
 	replication/core/consistency.c \
 	replication/core/core.h \
 	replication/core/events.c \
@@ -15,67 +15,75 @@ libreplication_la_SOURCES = \
 	replication/core/internal_tables.c \
 	replication/core/latencies.c \
 	replication/core/leases.c \
-	replication/core/subsystem.h \
 	replication/core/ports.h \
+	replication/core/rpc.c \
+	replication/core/subsystem.h \
 	replication/core/topology.c \
-	replication/core/view_progress.c \
-	replication/core/verbs.h \
 	replication/core/trace.c \
-	replication/gossip/codec.c \
+	replication/core/verbs.h \
+	replication/counter/coordinator.c \
+	replication/counter/counter_private.h \
+	replication/counter/leader.c \
 	replication/gossip/clock_skew.c \
+	replication/gossip/codec.c \
+	replication/gossip/failure_detector.c \
+	replication/gossip/failure_detector.h \
 	replication/gossip/gossip.c \
 	replication/gossip/gossip.h \
 	replication/gossip/gossip_private.h \
 	replication/gossip/info.c \
-	replication/gossip/failure_detector.c \
-	replication/gossip/failure_detector.h \
 	replication/gossip/pick.c \
 	replication/gossip/snitch.c \
+	replication/lwt/evaluate.c \
+	replication/lwt/evaluate.h \
+	replication/lwt/single_replica.c \
 	replication/metadata/acceptor.c \
 	replication/metadata/apply.c \
 	replication/metadata/checkpoint.c \
+	replication/metadata/coordinator_only.c \
+	replication/metadata/discovery.c \
 	replication/metadata/divergence.c \
 	replication/metadata/entry.c \
-	replication/metadata/discovery.c \
 	replication/metadata/freshness.c \
-	replication/metadata/coordinator_only.c \
 	replication/metadata/join.c \
 	replication/metadata/join_private.h \
 	replication/metadata/learner.c \
 	replication/metadata/locate.c \
+	replication/metadata/membership_monitor.c \
 	replication/metadata/metadata.c \
 	replication/metadata/metadata.h \
 	replication/metadata/metadata_private.h \
 	replication/metadata/proposer.c \
-	replication/metadata/reachability.c \
 	replication/metadata/quorum_recovery.c \
+	replication/metadata/reachability.c \
 	replication/metadata/schema_agreement.c \
 	replication/metadata/topology.c \
-	replication/metadata/membership_monitor.c \
 	replication/paxos/acceptor.c \
 	replication/paxos/codec.c \
 	replication/paxos/commit.c \
-	replication/paxos/prune.c \
+	replication/paxos/contention_queue.c \
 	replication/paxos/handover.c \
 	replication/paxos/instance.c \
-	replication/paxos/contention_queue.c \
-	replication/paxos/state_table.c \
 	replication/paxos/paxos.c \
 	replication/paxos/paxos.h \
 	replication/paxos/paxos_private.h \
-	replication/paxos/round.c \
 	replication/paxos/proposer.c \
+	replication/paxos/prune.c \
 	replication/paxos/recovery.c \
+	replication/paxos/round.c \
 	replication/paxos/rows.c \
+	replication/paxos/state_table.c \
 	replication/paxos/transaction.c \
 	replication/paxos/value.c \
 	replication/read/by_index.c \
 	replication/read/candidates.c \
-	replication/read/range_digest.c \
 	replication/read/coordinator.c \
 	replication/read/fetch.c \
 	replication/read/fetch_pool.c \
+	replication/read/keyspace_scan.c \
+	replication/read/keyspace_scan.h \
 	replication/read/range.c \
+	replication/read/range_digest.c \
 	replication/read/read.h \
 	replication/read/read_private.h \
 	replication/read/read_repair.c \
@@ -83,52 +91,44 @@ libreplication_la_SOURCES = \
 	replication/read/refetch.h \
 	replication/read/replica.c \
 	replication/read/speculation.c \
-	replication/read/keyspace_scan.c \
-	replication/read/keyspace_scan.h \
+	replication/repair/auto_repair.c \
 	replication/repair/heal.c \
-	replication/repair/jobs.c \
-	replication/repair/incremental_replica.c \
 	replication/repair/incremental.c \
+	replication/repair/incremental_replica.c \
+	replication/repair/jobs.c \
 	replication/repair/old_copy.c \
 	replication/repair/repair.c \
 	replication/repair/repair.h \
 	replication/repair/repair_private.h \
-	replication/repair/auto_repair.c \
 	replication/repair/view_check.c \
 	replication/repair/view_check.h \
-	replication/availability.c \
 	replication/replication.c \
 	replication/replication.h \
 	replication/streaming/blocks_format.c \
 	replication/streaming/blocks_format.h \
 	replication/streaming/blocks_in.c \
 	replication/streaming/blocks_out.c \
-	replication/streaming/range_streamer.c \
 	replication/streaming/decommission.c \
 	replication/streaming/finalize.c \
+	replication/streaming/range_streamer.c \
 	replication/streaming/streaming.c \
 	replication/streaming/streaming.h \
 	replication/streaming/streaming_private.h \
+	replication/view/build.c \
+	replication/view/progress.c \
+	replication/view/update.c \
 	replication/write/batchlog.c \
 	replication/write/batchlog_private.h \
 	replication/write/batchlog_replay.c \
-	replication/write/conditional.c \
-	replication/write/conditional_evaluate.c \
 	replication/write/coordinator.c \
-	replication/write/counter.c \
-	replication/write/counter_leader.c \
-	replication/write/counter_private.h \
+	replication/write/deferred_mutations.c \
 	replication/write/hint_dispatch.c \
 	replication/write/hints.c \
 	replication/write/hints_private.h \
-	replication/write/deferred_mutations.c \
 	replication/write/logged_batch.c \
 	replication/write/outcome.c \
 	replication/write/plan.c \
 	replication/write/replica.c \
-	replication/write/view_build.c \
-	replication/write/views.c \
-	replication/write/evaluate.h \
 	replication/write/write.h \
 	replication/write/write_private.h
 EXTRA_DIST += \

@@ -31,7 +31,7 @@ struct repl;
 /* IDs of the internal tables, which the owner opens in every node's store at startup. They are in
  * no schema, have gc_grace 0, and have one regular column (id 1, a blob). Their keys are described
  * in replication/write/hints.c, replication/write/batchlog.c, replication/paxos/state_table.c and
- * replication/core/view_progress.c. */
+ * replication/view/progress.c. */
 extern const struct base_uuid repl_hints_table_id, repl_batches_table_id, repl_paxos_table_id,
     repl_paxos_done_table_id, repl_views_table_id;
 

@@ -327,7 +327,7 @@ struct repl_config {
     double dynamic_snitch_badness;
 };
 
-/* How far this node has built a materialized view (replication/core/view_progress.c). */
+/* How far this node has built a materialized view (replication/view/progress.c). */
 struct repl_view_progress {
     bool done;       /* the build is complete */
     uint64_t rows;   /* rows scanned */

@@ -30,7 +30,7 @@
 #include "base/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
-#include "replication/write/evaluate.h"
+#include "replication/lwt/evaluate.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 

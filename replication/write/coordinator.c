@@ -21,7 +21,7 @@
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
-#include "replication/write/counter_private.h"
+#include "replication/counter/counter_private.h"
 #include "replication/write/write.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"

@@ -40,7 +40,7 @@ static const uint64_t regressions[] = {
      * (base/page/page_write.c). */
     3810,
     /* An IF NOT EXISTS write that was delivered twice reported the second time that the row existed
-     * (replication/write/conditional.c). */
+     * (replication/lwt/single_replica.c). */
     1548,
     /* An ACCEPT arrived after its round's DONE, and reads waited for the round again
      * (replication/paxos/prune.c). */
@@ -64,7 +64,7 @@ static const struct {
     {41, SCENE_RECOVER},
     /* At replication factor 1, clock skew made a conditional write older than the data that it
      * replaced. Also, just after the factor had dropped to 1, a write did not wait for previously
-     * chosen values (replication/write/conditional.c). */
+     * chosen values (replication/lwt/single_replica.c). */
     {35, SCENE_REGISTERS},
     {506, SCENE_REGISTERS},
     /* A member left between PREPARE and ACCEPT. A condition was evaluated

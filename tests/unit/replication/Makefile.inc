@@ -177,11 +177,11 @@ tests_unit_replication_paxos_paxos_test_SOURCES = tests/unit/replication/paxos/p
 tests_unit_replication_paxos_paxos_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_paxos_paxos_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/replication/write/views_test
-TESTS += tests/unit/replication/write/views_test
-tests_unit_replication_write_views_test_SOURCES = tests/unit/replication/write/views_test.c
-tests_unit_replication_write_views_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_write_views_test_LDADD = libcql.la $(CLUSTER_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/replication/view/views_test
+TESTS += tests/unit/replication/view/views_test
+tests_unit_replication_view_views_test_SOURCES = tests/unit/replication/view/views_test.c
+tests_unit_replication_view_views_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_view_views_test_LDADD = libcql.la $(CLUSTER_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/paxos/transaction_test
 TESTS += tests/unit/replication/paxos/transaction_test
@@ -191,10 +191,10 @@ tests_unit_replication_paxos_transaction_test_SOURCES = tests/unit/replication/p
 tests_unit_replication_paxos_transaction_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_paxos_transaction_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/replication/write/counters_test
-TESTS += tests/unit/replication/write/counters_test
-tests_unit_replication_write_counters_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \
-	tests/unit/replication/write/counters_test.c \
+check_PROGRAMS += tests/unit/replication/counter/counters_test
+TESTS += tests/unit/replication/counter/counters_test
+tests_unit_replication_counter_counters_test_SOURCES = tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h \
+	tests/unit/replication/counter/counters_test.c \
 	tests/unit/replication/write/storm.c tests/unit/replication/write/storm.h
-tests_unit_replication_write_counters_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_write_counters_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
+tests_unit_replication_counter_counters_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_counter_counters_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)

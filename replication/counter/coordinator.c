@@ -10,7 +10,7 @@
  *  2. The mutations of one partition run one at a time, in request order.
  *  3. The request is answered when it has nothing in flight or its last deadline has passed. No
  *     further mutation starts after a failure. */
-#include "replication/write/counter_private.h"
+#include "replication/counter/counter_private.h"
 
 #include <limits.h>
 #include <stdlib.h>

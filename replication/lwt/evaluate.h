@@ -1,7 +1,7 @@
 /* Evaluation of the conditions of a lightweight transaction (LWT) against stored rows
  * (conditional_evaluate.c). */
-#ifndef REPLICATION_WRITE_EVALUATE_H
-#define REPLICATION_WRITE_EVALUATE_H
+#ifndef REPLICATION_LWT_EVALUATE_H
+#define REPLICATION_LWT_EVALUATE_H
 
 #include "base/arena.h"
 

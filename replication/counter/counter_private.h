@@ -1,7 +1,7 @@
 /* Counter updates: the interface between their coordinator (counter.c) and the leader, the replica
  * that applies them (counter_leader.c). */
-#ifndef REPLICATION_WRITE_COUNTER_PRIVATE_H
-#define REPLICATION_WRITE_COUNTER_PRIVATE_H
+#ifndef REPLICATION_COUNTER_COUNTER_PRIVATE_H
+#define REPLICATION_COUNTER_COUNTER_PRIVATE_H
 
 #include "replication/write/write_private.h"
 

@@ -18,7 +18,7 @@
  *     A message that may have reached an earlier process of this node names a different generation
  *     and is rejected. The rejection includes this process's uptime, from which the sender can
  *     determine whether it sent the message before the restart. */
-#include "replication/write/counter_private.h"
+#include "replication/counter/counter_private.h"
 
 #include <stdlib.h>
 

@@ -8,7 +8,7 @@
  *  3. `ours` is set only if all of the mutation's rows and deletions are stored with its timestamp.
  *     Another coordinator may have written the same data. */
 #include "base/row/overwrite/overwrite.h"
-#include "replication/write/evaluate.h"
+#include "replication/lwt/evaluate.h"
 
 #include "replication/write/write_private.h"
 
