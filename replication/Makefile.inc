@@ -22,6 +22,7 @@ libreplication_la_SOURCES = \
 	replication/core/trace.c \
 	replication/core/verbs.h \
 	replication/counter/coordinator.c \
+	replication/counter/counter.h \
 	replication/counter/counter_private.h \
 	replication/counter/leader.c \
 	replication/gossip/clock_skew.c \
@@ -36,6 +37,7 @@ libreplication_la_SOURCES = \
 	replication/gossip/snitch.c \
 	replication/lwt/evaluate.c \
 	replication/lwt/evaluate.h \
+	replication/lwt/lwt.h \
 	replication/lwt/single_replica.c \
 	replication/metadata/acceptor.c \
 	replication/metadata/apply.c \
@@ -117,7 +119,9 @@ libreplication_la_SOURCES = \
 	replication/view/build.c \
 	replication/view/progress.c \
 	replication/view/update.c \
+	replication/view/view.h \
 	replication/write/batchlog.c \
+	replication/write/batchlog.h \
 	replication/write/batchlog_private.h \
 	replication/write/batchlog_replay.c \
 	replication/write/coordinator.c \
@@ -134,10 +138,13 @@ libreplication_la_SOURCES = \
 EXTRA_DIST += \
 	replication/README.md \
 	replication/core/README.md \
+	replication/counter/README.md \
 	replication/gossip/README.md \
+	replication/lwt/README.md \
 	replication/metadata/README.md \
 	replication/paxos/README.md \
 	replication/read/README.md \
 	replication/repair/README.md \
 	replication/streaming/README.md \
+	replication/view/README.md \
 	replication/write/README.md

@@ -1,17 +1,20 @@
 /* Top level of the replication module: opens and closes the subsystems, and dispatches each message
- * to its subsystem. */
+ * and each client write to its subsystem. */
 #include <stdio.h>
 
 #include "base/log.h"
 #include "replication/core/core.h"
 #include "replication/core/fences.h"
+#include "replication/counter/counter.h"
 #include "replication/gossip/gossip.h"
+#include "replication/lwt/lwt.h"
 #include "replication/metadata/metadata.h"
 #include "replication/paxos/paxos.h"
 #include "replication/read/read.h"
 #include "replication/repair/repair.h"
 #include "replication/replication.h"
 #include "replication/streaming/streaming.h"
+#include "replication/view/view.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 #include "ring/ring.h"
@@ -111,10 +114,10 @@ static const struct verb {
     [REPL_VERB_CALL_BACK] = {&repli_reachability_part, false},
     [REPL_VERB_WRITE] = {&repli_writes_part, true},
     [REPL_VERB_WRITE_BATCH] = {&repli_writes_part, true},
-    [REPL_VERB_WRITE_IF] = {&repli_writes_part, true},
-    [REPL_VERB_COUNTER] = {&repli_writes_part, true},
     [REPL_VERB_REPAIR] = {&repli_writes_part, true},
     [REPL_VERB_HINTED] = {&repli_writes_part, true},
+    [REPL_VERB_WRITE_IF] = {&repli_lwt_part, true},
+    [REPL_VERB_COUNTER] = {&repli_counter_leader_part, true},
     [REPL_VERB_READ] = {&repli_reads_part, true},
     [REPL_VERB_COPY] = {&repli_reads_part, true},
     [REPL_VERB_SALVAGE] = {&repli_reads_part, true},
@@ -132,6 +135,7 @@ static const struct verb {
     [REPL_VERB_PAXOS_DONE] = {&repli_paxos_part, false},
 };
 
+/* Passes a request that has not expired to the handler of its verb. */
 static void dispatch(struct repl *repl, struct repl_inbound *in)
 {
     uint8_t verb = in->message.verb;
@@ -255,6 +259,19 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
     repli_event_end(repl);
 }
 
+void repl_write_start(struct repl *repl, struct repl_write *write)
+{
+    BASE_ASSERT(write->done);
+    repli_event_begin(repl);
+    if (repli_is_counter_write(repl, write))
+        repli_counter_start(repl, write);
+    else if (write->what.condition.len)
+        repli_conditional_start(repl, write);
+    else
+        repli_write_start_plain(repl, write);
+    repli_event_end(repl);
+}
+
 void repl_config_init(struct repl_config *config)
 {
     *config = (struct repl_config){
@@ -303,18 +320,34 @@ static int copy_config(struct repl *repl, const struct repl_config *config)
 
 static const struct repli_subsystem behind_part = {.on_epoch = behind_on_epoch};
 
-/* The subsystems, in the order in which they are opened. */
+/* The subsystems, in the order in which they are opened. They are closed in reverse. Views and
+ * counters precede the write coordinator, because closing it completes the writes that they have
+ * started, and their callbacks need their state. */
 static const struct repli_subsystem *const parts[] = {
-    &repli_divergence_part, &repli_snitch_part,
-    &repli_gossip_part,     &repli_coordinator_only_part,
-    &repli_metadata_part,   &repli_reachability_part,
-    &repli_join_part,       &repli_locator_part,
-    &repli_hints_part,      &repli_batchlog_part,
-    &repli_view_build_part, &repli_writes_part,
-    &repli_reads_part,      &repli_paxos_part,
-    &repli_streaming_part,  &repli_old_copy_part,
-    &repli_repairs_part,    &repli_heal_part,
-    &behind_part,           NULL,
+    &repli_divergence_part,
+    &repli_snitch_part,
+    &repli_gossip_part,
+    &repli_coordinator_only_part,
+    &repli_metadata_part,
+    &repli_reachability_part,
+    &repli_join_part,
+    &repli_locator_part,
+    &repli_hints_part,
+    &repli_batchlog_part,
+    &repli_view_build_part,
+    &repli_view_updates_part,
+    &repli_counter_leader_part,
+    &repli_counter_coordinator_part,
+    &repli_lwt_part,
+    &repli_writes_part,
+    &repli_reads_part,
+    &repli_paxos_part,
+    &repli_streaming_part,
+    &repli_old_copy_part,
+    &repli_repairs_part,
+    &repli_heal_part,
+    &behind_part,
+    NULL,
 };
 
 static int open_parts(struct repl *repl, const struct repl_initial *initial, struct base_err *err)

@@ -18,6 +18,8 @@
 
 struct repl;
 struct repli_batchlog;
+struct repli_counter_leader;
+struct repli_counters;
 struct repli_fence;
 struct repli_divergence;
 struct repli_gossip;
@@ -26,6 +28,7 @@ struct repli_heal;
 struct repli_hints;
 struct repli_join;
 struct repli_locator;
+struct repli_lwt;
 struct repli_metadata;
 struct repli_old_copy;
 struct repli_paxos;
@@ -35,6 +38,8 @@ struct repli_repairs;
 struct repli_route;
 struct repli_snitch;
 struct repli_streaming;
+struct repli_view_build;
+struct repli_view_writes;
 struct repli_writes;
 struct ring_moves;
 struct ring_placement;
@@ -284,7 +289,7 @@ struct repl {
     /* The source of liveness: gossip, or the contact of a coordinator-only node. */
     bool (*is_alive)(const struct repl *repl, struct base_uuid host_id);
     /* Replaces the store's `submit` for writes while materialized views exist
-     * (replication/write). */
+     * (replication/view/update.c). */
     enum repl_answer (*views_submit)(struct repl *repl, struct repl_store_op *op);
     const struct repli_decisions *decisions;
     size_t undecided;   /* partitions with a possibly chosen write that is not applied here yet */
@@ -308,6 +313,10 @@ struct repl {
     struct repli_reads *reads;
     struct repli_hints *hints;
     struct repli_batchlog *batchlog;
+    struct repli_counters *counters;
+    struct repli_counter_leader *counter_leader; /* NULL on a coordinator-only node */
+    struct repli_lwt *lwt;
+    struct repli_view_writes *view_writes;
     struct repli_view_build *view_build;
     struct repli_streaming *streaming;
     struct repli_repairs *repairs;

@@ -23,7 +23,7 @@ struct repli_subsystem {
     bool (*is_idle)(const struct repl *repl);
     /* Called in reverse table order, even if the subsystem was not opened. */
     void (*close)(struct repl *repl);
-    /* Handles a peer's request for one of this subsystem's verbs. */
+    /* Handles a peer's request for one of this subsystem's verbs. It has not expired. */
     void (*handle)(struct repl *repl, struct repl_inbound *in);
     /* Called after new ring and schema snapshots have taken effect. */
     void (*on_epoch)(struct repl *repl);

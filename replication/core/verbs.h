@@ -28,15 +28,17 @@ enum repl_verb {
     /* replication/write/coordinator.c */
     REPL_VERB_WRITE = 20, /* mutations as one group, without a consistency level → empty */
     /* 21 was WRITE_IF_ABSENT, used before general conditions existed. */
-    REPL_VERB_REPAIR = 22,   /* as WRITE, from read repair (counted separately) */
-    REPL_VERB_WRITE_IF = 24, /* conditions, one mutation → applied u8, current values */
+    REPL_VERB_REPAIR = 22, /* as WRITE, from read repair (counted separately) */
     /* Batch id and mutations: as WRITE, for a whole logged batch, which the replica also stores in
      * its batchlog. */
     REPL_VERB_WRITE_BATCH = 25,
+    REPL_VERB_HINTED = 23, /* as WRITE, from a hint (lane BULK; not hinted again) */
+    /* replication/lwt/single_replica.c */
+    REPL_VERB_WRITE_IF = 24, /* conditions, one mutation → applied u8, current values */
+    /* replication/counter/leader.c */
     /* Generation, consistency level and one mutation → empty. The replica applies the increment and
      * replicates the result at that level. */
     REPL_VERB_COUNTER = 26,
-    REPL_VERB_HINTED = 23, /* as WRITE, from a hint (lane BULK; not hinted again) */
     /* replication/read/coordinator.c */
     REPL_VERB_READ = 30, /* read command, position, limits, digest or data → page or digest */
     REPL_VERB_COPY = 31, /* as READ, for streaming a range to a new owner */

@@ -1,4 +1,4 @@
-/* The coordinator of counter writes. Finds each partition's leader (counter_leader.c), sends it the
+/* The coordinator of counter writes. Finds each partition's leader (leader.c), sends it the
  * update, and answers once the leader has met the consistency level.
  *
  * Counter updates are not idempotent, so an update that may have been applied is never retried. One
@@ -80,7 +80,7 @@ static void part_begin(struct repl *repl, struct repli_counting_part *part);
 
 static struct peer_known *peer_slot(const struct repl *repl, struct base_uuid host_id)
 {
-    return &repl->writes->counters->known[base_get_le64(host_id.b) % PEERS_KNOWN];
+    return &repl->counters->known[base_get_le64(host_id.b) % PEERS_KNOWN];
 }
 
 static uint32_t generation_of(const struct repl *repl, struct base_uuid host_id)
@@ -521,7 +521,7 @@ static int retain_mutations(struct counter_request *c, const struct base_write *
 
 static struct counter_request *new_request(struct repl *repl, struct repl_write *write)
 {
-    struct repli_counters *counters = repl->writes->counters;
+    struct repli_counters *counters = repl->counters;
     const size_t parts =
         write->what.mutation_count < PARTS_MAX ? write->what.mutation_count : PARTS_MAX;
     struct counter_request *c = calloc(1, sizeof *c + parts * sizeof c->parts[0]);
@@ -548,6 +548,7 @@ void repli_counter_start(struct repl *repl, struct repl_write *write)
 {
     const size_t cost = write->what.mutations.len + OP_COST;
     struct counter_request *c = NULL;
+    repli_write_reset_outcome(write);
     write->outcome.write_type = REPL_WRITE_COUNTER;
     int rc = validate_request(repl, write);
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
@@ -574,14 +575,15 @@ void repli_counter_start(struct repl *repl, struct repl_write *write)
 
 /* Lifecycle. */
 
-int repli_counters_open(struct repli_counters **out)
+static int coordinator_open(struct repl *repl, struct base_err *err)
 {
-    *out = calloc(1, sizeof **out);
-    return *out ? BASE_OK : BASE_E_NOMEM;
+    repl->counters = calloc(1, sizeof *repl->counters);
+    return repl->counters ? BASE_OK : base_err_no_memory(err, "cluster: counters");
 }
 
-void repli_counters_close(struct repl *repl, struct repli_counters *counters)
+static void coordinator_close(struct repl *repl)
 {
+    struct repli_counters *counters = repl->counters;
     if (!counters)
         return;
     while (counters->requests) {
@@ -599,4 +601,10 @@ void repli_counters_close(struct repl *repl, struct repli_counters *counters)
         complete_request(repl, c);
     }
     free(counters);
+    repl->counters = NULL;
 }
+
+const struct repli_subsystem repli_counter_coordinator_part = {
+    .open = coordinator_open,
+    .close = coordinator_close,
+};

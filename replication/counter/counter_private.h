@@ -1,10 +1,12 @@
-/* Counter updates: the interface between their coordinator (counter.c) and the leader, the replica
- * that applies them (counter_leader.c). */
+/* Counter updates: the interface between their coordinator (coordinator.c) and the leader, the
+ * replica that applies them (leader.c). */
 #ifndef REPLICATION_COUNTER_COUNTER_PRIVATE_H
 #define REPLICATION_COUNTER_COUNTER_PRIVATE_H
 
-#include "replication/write/write_private.h"
+#include "replication/core/core.h"
+#include "replication/counter/counter.h"
 
+struct base_mutation;
 struct repli_counting_part;
 
 /* The result of a counter update at its leader. */
@@ -61,15 +63,5 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *addition
  * useful, and otherwise continues or completes the request. */
 void repli_counting_ended(struct repl *repl, struct repli_counting_part *part,
                           const struct repli_counter_result *how);
-
-BASE_MUST int repli_counters_open(struct repli_counters **out);
-void repli_counters_close(struct repl *repl, struct repli_counters *counters);
-BASE_MUST int repli_counter_leader_open(struct repl *repl, struct repli_counter_leader **out);
-void repli_counter_leader_close(struct repl *repl, struct repli_counter_leader *leader);
-/* Abandons this node's counter shard, whose latest value may be among the lost data. */
-void repli_counter_leader_on_fences(struct repl *repl);
-/* Abandons this node's counter shard if the new epoch makes it acquire a range, because it may have
- * owned that range before. */
-void repli_counter_leader_on_epoch(struct repl *repl, struct repli_counter_leader *leader);
 
 #endif

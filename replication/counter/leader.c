@@ -154,7 +154,7 @@ static void free_round(struct round *r)
 static void end_round(struct repl *repl, struct round *r, const struct repli_counter_result *how)
 {
     struct repli_counter_update *a = r->additions;
-    repl->writes->counter_leader->count -= r->count;
+    repl->counter_leader->count -= r->count;
     if (r->queue->round == r)
         r->queue->round = NULL;
     r->additions = NULL;
@@ -250,7 +250,7 @@ static void store_op_init(struct round *r, enum repl_store_kind kind)
 /* Returns this node's counter id, generating a new one if necessary. */
 static struct base_uuid get_counter_id(struct repl *repl)
 {
-    struct repli_counter_leader *leader = repl->writes->counter_leader;
+    struct repli_counter_leader *leader = repl->counter_leader;
     if (!leader->counts)
         repl->ports.random->ops->fill(repl->ports.random, leader->host.b, sizeof leader->host.b);
     leader->counts = true;
@@ -369,7 +369,7 @@ static struct repli_counter_update *dequeue_update(struct queue *queue,
 static void expire(struct repl *repl, struct repli_counter_update *a)
 {
     const struct repli_counter_result how = {.rc = BASE_E_TIMEOUT, .required = 1};
-    repl->writes->counter_leader->count--;
+    repl->counter_leader->count--;
     repl->stats.messages_expired += a->in != NULL;
     end_addition(repl, a, &how);
 }
@@ -422,7 +422,7 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
         expire(repl, dequeue_update(queue, &queue->head));
     if (!queue->head)
         return NULL;
-    struct repli_counter_leader *leader = repl->writes->counter_leader;
+    struct repli_counter_leader *leader = repl->counter_leader;
     struct round *r = calloc(1, sizeof *r);
     if (!r) {
         const struct repli_counter_result how = {
@@ -488,7 +488,7 @@ static void store_op_done(struct repl_store_op *op)
 
 void repli_counter_lead(struct repl *repl, struct repli_counter_update *a)
 {
-    struct repli_counter_leader *leader = repl->writes->counter_leader;
+    struct repli_counter_leader *leader = repl->counter_leader;
     struct base_reader in = base_reader(a->mutation);
     const size_t cost = a->mutation.len + OP_COST;
     struct base_mutation m;
@@ -530,10 +530,12 @@ static bool was_seen(struct repli_counter_leader *leader, const struct base_mess
     return false;
 }
 
-/* The message body is the leader's expected generation, the consistency level and the mutation. A
+/* Handles a COUNTER request.
+ *
+ * The message body is the leader's expected generation, the consistency level and the mutation. A
  * sender that does not know the generation sends 0 and learns it from the rejection. Such a message
  * is never applied, however often it arrives. */
-void repli_counter_handle(struct repl *repl, struct repl_inbound *in)
+static void handle_counter(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader body = base_reader(in->message.body);
     struct repli_counter_result how = {.rc = BASE_E_STALE, .required = 1};
@@ -543,7 +545,7 @@ void repli_counter_handle(struct repl *repl, struct repl_inbound *in)
         !base_consistency_name(level)) {
         how.rc = BASE_E_CORRUPT;
     } else if (generation == repl->config.generation) {
-        if (was_seen(repl->writes->counter_leader, &in->message)) {
+        if (was_seen(repl->counter_leader, &in->message)) {
             repli_drop(repl, in); /* the original gets the reply */
             return;
         }
@@ -559,7 +561,7 @@ void repli_counter_handle(struct repl *repl, struct repl_inbound *in)
         how.rc = BASE_E_NOMEM;
     } else if (generation) { /* a previous process of this node may have received it */
         how.maybe = true;
-        how.began_us = (repli_now(repl) - repl->writes->counter_leader->began_ns) / 1000;
+        how.began_us = (repli_now(repl) - repl->counter_leader->began_ns) / 1000;
         how.text = BASE_SLICE_LIT("the replica has restarted");
     }
     reply(repl, in, &how);
@@ -569,10 +571,8 @@ void repli_counter_handle(struct repl *repl, struct repl_inbound *in)
 
 struct base_uuid repl_counter_host(const struct repl *repl)
 {
-    const struct repli_writes *writes = repl->writes;
-    return writes && writes->counter_leader && writes->counter_leader->counts
-               ? writes->counter_leader->host
-               : (struct base_uuid){{0}};
+    const struct repli_counter_leader *leader = repl->counter_leader;
+    return leader && leader->counts ? leader->host : (struct base_uuid){{0}};
 }
 
 static bool is_acquiring(const struct ring_move *move, int member)
@@ -606,9 +606,12 @@ static bool is_acquiring_new_range(const struct repl *repl, const struct ring_st
     return false;
 }
 
-void repli_counter_leader_on_epoch(struct repl *repl, struct repli_counter_leader *leader)
+/* Abandons this node's counter shard if the new epoch makes it acquire a range, because it may have
+ * owned that range before. */
+static void leader_on_epoch(struct repl *repl)
 {
-    if (repl->ring->fence == leader->fence)
+    struct repli_counter_leader *leader = repl->counter_leader;
+    if (!leader || repl->ring->fence == leader->fence)
         return;
     leader->fence = repl->ring->fence;
     if (leader->counts && is_acquiring_new_range(repl, leader->ring))
@@ -618,21 +621,23 @@ void repli_counter_leader_on_epoch(struct repl *repl, struct repli_counter_leade
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
 }
 
-/* Any fence counts, because the table that lost data is unknown if `scrub` has already cleared its
- * fence. */
-void repli_counter_leader_on_fences(struct repl *repl)
+/* Abandons this node's counter shard, whose latest value may be among the lost data. Any fence
+ * counts, because the table that lost data is unknown if `scrub` has already cleared its fence. */
+static void leader_on_fences(struct repl *repl)
 {
-    repl->writes->counter_leader->counts = false;
+    repl->counter_leader->counts = false;
 }
 
 /* Lifecycle. */
 
-int repli_counter_leader_open(struct repl *repl, struct repli_counter_leader **out)
+static int leader_open(struct repl *repl, struct base_err *err)
 {
     static const struct base_uuid none;
-    struct repli_counter_leader *leader = *out = calloc(1, sizeof *leader);
+    if (repli_is_coordinator_only(repl))
+        return BASE_OK;
+    struct repli_counter_leader *leader = repl->counter_leader = calloc(1, sizeof *leader);
     if (!leader)
-        return BASE_E_NOMEM;
+        return base_err_no_memory(err, "cluster: counters");
     for (size_t i = 0; i < QUEUES; i++)
         leader->queues[i].end = &leader->queues[i].head;
     leader->began_ns = repli_now(repl);
@@ -645,13 +650,22 @@ int repli_counter_leader_open(struct repl *repl, struct repli_counter_leader **o
 
 /* No round exists at this point: no store operation is pending, and closing the writes has ended
  * the rounds that were replicating. */
-void repli_counter_leader_close(struct repl *repl, struct repli_counter_leader *leader)
+static void leader_close(struct repl *repl)
 {
-    (void)repl;
+    struct repli_counter_leader *leader = repl->counter_leader;
     if (!leader)
         return;
     BASE_ASSERT(leader->count == 0 && !leader->rounds);
     if (leader->ring)
         ring_state_release(leader->ring);
     free(leader);
+    repl->counter_leader = NULL;
 }
+
+const struct repli_subsystem repli_counter_leader_part = {
+    .open = leader_open,
+    .close = leader_close,
+    .handle = handle_counter,
+    .on_epoch = leader_on_epoch,
+    .on_fences = leader_on_fences,
+};

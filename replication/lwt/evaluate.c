@@ -7,14 +7,12 @@
  *  2. A row is examined only if the conditions or the mutation refer to it.
  *  3. `ours` is set only if all of the mutation's rows and deletions are stored with its timestamp.
  *     Another coordinator may have written the same data. */
-#include "base/row/overwrite/overwrite.h"
 #include "replication/lwt/evaluate.h"
-
-#include "replication/write/write_private.h"
 
 #include "base/row/condition.h"
 #include "base/row/merge.h"
 #include "base/row/mutation.h"
+#include "base/row/overwrite/overwrite.h"
 
 /* Detecting a mutation that is already stored. */
 

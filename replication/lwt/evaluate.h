@@ -1,5 +1,5 @@
-/* Evaluation of the conditions of a lightweight transaction (LWT) against stored rows
- * (conditional_evaluate.c). */
+/* Evaluation of the conditions of a lightweight transaction (LWT) against stored rows. Paxos and
+ * single_replica.c share it. */
 #ifndef REPLICATION_LWT_EVALUATE_H
 #define REPLICATION_LWT_EVALUATE_H
 

@@ -18,7 +18,7 @@
  *  7. The mutation's timestamps are raised above the data that it overwrites
  *     (base/row/overwrite/overwrite.h). That takes a second read if the first one found recent data
  *     or did not cover the mutation. */
-#include "replication/write/write_private.h"
+#include "replication/lwt/lwt.h"
 
 #include <stdlib.h>
 
@@ -29,8 +29,9 @@
 #include "base/row/overwrite/overwrite.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
-#include "replication/replication.h"
+#include "replication/core/core.h"
 #include "replication/lwt/evaluate.h"
+#include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
@@ -90,7 +91,7 @@ struct past_result {         /* the result of an applied or rejected request */
     bool refused;
     uint64_t sum; /* checksum of the mutation as it was written */
 };
-struct repli_conditional {
+struct repli_lwt {
     struct past_result
         past_result[RESULTS_MAX]; /* recent results, hashed by sender and message id */
     struct queue queues[QUEUES];
@@ -119,8 +120,7 @@ static int evaluate_conditions(struct repl_store_op *op, struct base_source *sou
 
 static struct past_result *result_slot(struct repl *repl, const struct base_message *message)
 {
-    return &repl->writes->conditional
-                ->past_result[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
+    return &repl->lwt->past_result[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
 }
 
 /* Records the request's result for duplicate detection (invariant 4). */
@@ -129,7 +129,7 @@ static void record_result(struct repl *repl, const struct condition *c, bool ref
     struct past_result j = {.refused = refused};
     j.sum = base_checksum(c->mutation.data, c->mutation.len);
     if (!c->in) {
-        repl->writes->conditional->past_result[j.sum % RESULTS_MAX] = j;
+        repl->lwt->past_result[j.sum % RESULTS_MAX] = j;
         return;
     }
     j.sender = c->in->message.sender;
@@ -152,7 +152,7 @@ static const struct past_result *find_past_result(struct repl *repl, const struc
  * writer's result has been evicted, because the writer may have been this request. */
 static int identify_writer(struct repl *repl, struct condition *c)
 {
-    const struct past_result *all = repl->writes->conditional->past_result;
+    const struct past_result *all = repl->lwt->past_result;
     const uint64_t sum = base_checksum(c->mutation.data, c->mutation.len);
     if (!c->in)
         return BASE_OK;
@@ -204,7 +204,7 @@ static void condition_end(struct repl *repl, struct condition *c, int rc, bool a
     c->queue->head = c->next;
     if (!c->next)
         c->queue->end = &c->queue->head;
-    repl->writes->conditional->count--;
+    repl->lwt->count--;
     if (c->client) {
         client_ended(repl, c->client, &verdict);
     } else if (rc == BASE_OK) {
@@ -408,7 +408,7 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
     c->evaluation.conditions = c->conditions;
     c->evaluation.mutation = c->mutation;
     c->evaluation.table = table;
-    c->queue = &repl->writes->conditional->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUES];
+    c->queue = &repl->lwt->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUES];
     return true;
 }
 
@@ -419,7 +419,7 @@ static void enqueue(struct repl *repl, struct condition *c)
     bool idle = !queue->head && !queue->running;
     *queue->end = c;
     queue->end = &c->next;
-    repl->writes->conditional->count++;
+    repl->lwt->count++;
     if (idle)
         run_queue(repl, queue);
 }
@@ -457,7 +457,7 @@ static struct condition *read_message(struct repl *repl, struct repl_inbound *in
     return c;
 }
 
-void repli_conditional_handle(struct repl *repl, struct repl_inbound *in)
+static void handle_write_if(struct repl *repl, struct repl_inbound *in)
 {
     static const uint8_t nothing_written;
     struct base_err err = {0};
@@ -466,7 +466,7 @@ void repli_conditional_handle(struct repl *repl, struct repl_inbound *in)
     bool admitted = false;
     int rc = repli_write_check_allowed(repl, false, &err);
     if (rc == BASE_OK) {
-        admitted = repl->writes->conditional->count < CONDITIONS_MAX && repli_admit(repl, cost);
+        admitted = repl->lwt->count < CONDITIONS_MAX && repli_admit(repl, cost);
         if (!admitted)
             rc = base_err_set(&err, BASE_E_OVERLOADED, "too many conditions wait here");
     }
@@ -686,7 +686,7 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
 
 static struct client *new_client(struct repl *repl, struct repl_write *write)
 {
-    struct repli_conditional *part = repl->writes->conditional;
+    struct repli_lwt *part = repl->lwt;
     struct client *client =
         malloc(sizeof *client + write->what.condition.len + write->what.mutations.len);
     if (!client)
@@ -763,7 +763,7 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
         return;
     }
     if (rc == BASE_OK) {
-        admitted = repl->writes->conditional->count < CONDITIONS_MAX && repli_admit(repl, cost);
+        admitted = repl->lwt->count < CONDITIONS_MAX && repli_admit(repl, cost);
         if (!admitted)
             rc = base_err_set(err, BASE_E_OVERLOADED,
                               "write: too many requests are in flight on this node; nothing was "
@@ -794,6 +794,7 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
 
 void repli_conditional_start(struct repl *repl, struct repl_write *write)
 {
+    repli_write_reset_outcome(write);
     begin_client(repl, write,
                  repli_now(repl) +
                      (write->timeout_ns ? write->timeout_ns : repl->config.conditional_timeout_ns));
@@ -801,17 +802,20 @@ void repli_conditional_start(struct repl *repl, struct repl_write *write)
 
 /* Lifecycle. */
 
-int repli_conditional_open(struct repli_conditional **out)
+static int lwt_open(struct repl *repl, struct base_err *err)
 {
-    *out = calloc(1, sizeof **out);
-    for (size_t i = 0; *out && i < QUEUES; i++)
-        (*out)->queues[i].end = &(*out)->queues[i].head;
-    return *out ? BASE_OK : BASE_E_NOMEM;
+    struct repli_lwt *lwt = repl->lwt = calloc(1, sizeof *lwt);
+    if (!lwt)
+        return base_err_no_memory(err, "cluster: conditional writes");
+    for (size_t i = 0; i < QUEUES; i++)
+        lwt->queues[i].end = &lwt->queues[i].head;
+    return BASE_OK;
 }
 
 /* No store operation is pending at this point, so all queues are empty. */
-void repli_conditional_close(struct repl *repl, struct repli_conditional *part)
+static void lwt_close(struct repl *repl)
 {
+    struct repli_lwt *part = repl->lwt;
     if (!part)
         return;
     BASE_ASSERT(part->count == 0);
@@ -826,4 +830,11 @@ void repli_conditional_close(struct repl *repl, struct repli_conditional *part)
         client_free(repl, client);
     }
     free(part);
+    repl->lwt = NULL;
 }
+
+const struct repli_subsystem repli_lwt_part = {
+    .open = lwt_open,
+    .close = lwt_close,
+    .handle = handle_write_if,
+};

@@ -28,9 +28,9 @@
 #include "base/row/mutation.h"
 #include "base/row/overwrite/overwrite.h"
 #include "base/type/key.h"
+#include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
-#include "replication/lwt/evaluate.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 

@@ -31,9 +31,9 @@
 #include "base/row/mutation.h"
 #include "base/row/overwrite/overwrite.h"
 #include "base/type/key.h"
+#include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
-#include "replication/lwt/evaluate.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
@@ -537,7 +537,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
                                         .bytes = base_shared_acquire(p->round.value),
                                         .consistency = p->round.level.consistency};
     w->write.done = level_write_done;
-    repl_write_start(repl, &w->write);
+    repli_write_start_plain(repl, &w->write);
 }
 
 static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met)

@@ -4,7 +4,7 @@
  *
  * Invariants:
  *  1. No row is missed. The build waits for writes that were already in flight when this node
- *     learned of the view. Later writes update the view themselves (views.c).
+ *     learned of the view. Later writes update the view themselves (update.c).
  *  2. Concurrent changes to a row are harmless. The earlier state of a view row's liveness cell is
  *     older than the new one, in whichever order the two arrive.
  *  3. Progress is recorded once the view's replicas have the rows or hints are stored for them.
@@ -20,9 +20,10 @@
 #include "base/row/read.h"
 #include "base/type/key.h"
 #include "base/view/view.h"
+#include "replication/core/core.h"
 #include "replication/replication.h"
+#include "replication/view/view.h"
 #include "replication/write/write.h"
-#include "replication/write/write_private.h"
 #include "ring/members.h"
 
 #define PAGE_BYTES (128u * 1024u)
@@ -396,7 +397,8 @@ static void build_on_epoch(struct repl *repl)
     }
 }
 
-/* At this point no store operation is pending, and closing coordinator.c has ended all writes. */
+/* At this point no store operation is pending, and closing the write coordinator has ended
+ * all writes. */
 static void build_close(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;

@@ -26,13 +26,16 @@
 #include "base/row/read.h"
 #include "base/type/key.h"
 #include "base/view/view.h"
+#include "replication/core/core.h"
 #include "replication/replication.h"
-#include "replication/write/batchlog_private.h"
+#include "replication/view/view.h"
+#include "replication/write/batchlog.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
 #define SLOTS BASE_VIEW_SLOTS
-#define SHORT_READ 16u /* maximum rows in a read that counts as short */
+#define UPDATES_MAX ((size_t)32 << 20) /* maximum bytes of view updates for one write */
+#define SHORT_READ 16u                 /* maximum rows in a read that counts as short */
 
 /* A write's entry in the FIFO queue of one partition hash slot. Only the first may run. */
 struct queue_entry {
@@ -138,7 +141,7 @@ static void delivered(struct repl_write *write)
  * cause recursion. */
 static void deliver_next(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_view_writes *part = repl->writes->views;
+    struct repli_view_writes *part = repl->view_writes;
     struct delivery *d = part->deliveries;
     if (!d)
         return;
@@ -155,7 +158,7 @@ static void deliver_next(struct repl *repl, struct repli_timer *timer)
 
 static void deliver(struct repl *repl, struct view_write *w)
 {
-    struct repli_view_writes *part = repl->writes->views;
+    struct repli_view_writes *part = repl->view_writes;
     struct delivery *d = is_first_live_replica(repl, w->partitions) ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return; /* another replica or batchlog replay sends the updates */
@@ -367,7 +370,7 @@ static void leave_queues(struct repli_view_writes *part, struct view_write *w)
 static void finish_write(struct repl *repl, struct view_write *w)
 {
     int rc = w->store_op.rc;
-    leave_queues(repl->writes->views, w);
+    leave_queues(repl->view_writes, w);
     w->outer->rc = rc;
     if (rc != BASE_OK)
         w->outer->err = w->store_op.err;
@@ -386,7 +389,7 @@ static void finish_write(struct repl *repl, struct view_write *w)
 
 static void run_ready(struct repl *repl)
 {
-    struct repli_view_writes *part = repl->writes->views;
+    struct repli_view_writes *part = repl->view_writes;
     for (struct view_write *w; (w = part->ready) != NULL;) {
         struct repl_store_op *outer = w->outer;
         part->ready = w->next_ready;
@@ -422,7 +425,7 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
     w->outer = outer;
     w->schema = base_schema_acquire(repl->schema);
     base_arena_init(&w->arena);
-    base_buf_init(&w->updates_bytes, REPLI_VIEW_UPDATES_MAX);
+    base_buf_init(&w->updates_bytes, UPDATES_MAX);
     base_buf_init(&w->group, SIZE_MAX);
     w->updates.out = &w->updates_bytes;
     return w;
@@ -438,7 +441,7 @@ static int take_group(struct repl *repl, struct repl_store_op *op, struct view_w
         return BASE_E_NOMEM;
     int rc = base_view_partitions(repl->schema, op->group, &w->arena, &w->partitions);
     if (rc == BASE_OK && w->partitions)
-        rc = join_queues(repl->writes->views, w);
+        rc = join_queues(repl->view_writes, w);
     if (rc == BASE_OK && w->partitions)
         return BASE_OK;
     view_write_free(w);
@@ -462,7 +465,8 @@ static bool is_already_applied(const struct repl *repl, struct base_slice group)
     return repli_batchlog_is_applied(repl, id);
 }
 
-enum repl_answer repli_views_submit(struct repl *repl, struct repl_store_op *op)
+/* Submits a write like the store port's submit(), and also maintains the affected views. */
+static enum repl_answer submit_with_views(struct repl *repl, struct repl_store_op *op)
 {
     struct view_write *w;
     if (is_already_applied(repl, op->group)) {
@@ -485,27 +489,29 @@ enum repl_answer repli_views_submit(struct repl *repl, struct repl_store_op *op)
 
 /* Lifecycle. */
 
-int repli_view_writes_open(struct repl *repl)
+static int updates_open(struct repl *repl, struct base_err *err)
 {
     struct repli_view_writes *part = calloc(1, sizeof *part);
     if (!part)
-        return BASE_E_NOMEM;
+        return base_err_no_memory(err, "cluster: materialized views");
     part->ready_end = &part->ready;
     part->deliveries_end = &part->deliveries;
     part->timer.fired = deliver_next;
-    repl->writes->views = part;
-    repl->views_submit = repli_views_submit;
+    repl->view_writes = part;
+    repl->views_submit = submit_with_views;
     return BASE_OK;
 }
 
-bool repli_view_writes_idle(const struct repli_view_writes *part)
+static bool updates_are_idle(const struct repl *repl)
 {
+    const struct repli_view_writes *part = repl->view_writes;
     return part->count == 0 && !part->deliveries;
 }
 
 /* No store operation is pending at this point, so no write is queued or running. */
-void repli_view_writes_close(struct repl *repl, struct repli_view_writes *part)
+static void updates_close(struct repl *repl)
 {
+    struct repli_view_writes *part = repl->view_writes;
     if (!part)
         return;
     BASE_ASSERT(part->count == 0);
@@ -515,4 +521,11 @@ void repli_view_writes_close(struct repl *repl, struct repli_view_writes *part)
         delivery_free(d);
     }
     free(part);
+    repl->view_writes = NULL;
 }
+
+const struct repli_subsystem repli_view_updates_part = {
+    .open = updates_open,
+    .is_idle = updates_are_idle,
+    .close = updates_close,
+};

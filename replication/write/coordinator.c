@@ -21,7 +21,6 @@
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
-#include "replication/counter/counter_private.h"
 #include "replication/write/write.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"
@@ -578,7 +577,7 @@ int repli_write_check_allowed(const struct repl *repl, bool client, struct base_
     return client ? repli_clocks_check_writable(repl, err) : BASE_OK;
 }
 
-static void outcome_begin(struct repl_write *write)
+void repli_write_reset_outcome(struct repl_write *write)
 {
     struct repl_outcome *outcome = &write->outcome;
     outcome->rc = BASE_OK;
@@ -667,25 +666,18 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     op_release(repl, op);
 }
 
-void repl_write_start(struct repl *repl, struct repl_write *write)
+void repli_write_start_plain(struct repl *repl, struct repl_write *write)
 {
-    BASE_ASSERT(write->done);
-    repli_event_begin(repl);
-    outcome_begin(write);
-    if (repli_is_counter_write(repl, write))
-        repli_counter_start(repl, write);
-    else if (write->what.condition.len)
-        repli_conditional_start(repl, write);
-    else
-        start_write(repl, write, BY_CLIENT, 0, 0);
-    repli_event_end(repl);
+    BASE_ASSERT(repl->depth > 0 && write->done);
+    repli_write_reset_outcome(write);
+    start_write(repl, write, BY_CLIENT, 0, 0);
 }
 
 void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us)
 {
     BASE_ASSERT(repl->depth > 0 && write->done && !write->what.logged &&
                 !write->what.condition.len);
-    outcome_begin(write);
+    repli_write_reset_outcome(write);
     start_write(repl, write, BY_NODE, 0, deferred_us);
 }
 
@@ -697,7 +689,7 @@ void repli_write_settle(struct repl *repl, struct repl_write *write)
 void repli_write_lead(struct repl *repl, struct repl_write *write)
 {
     BASE_ASSERT(repl->depth > 0 && write->done);
-    outcome_begin(write);
+    repli_write_reset_outcome(write);
     start_write(repl, write, BY_LEADER, 0, 0);
 }
 
@@ -741,8 +733,6 @@ static void replan_fired(struct repl *repl, struct repli_timer *timer)
 
 static void writes_on_epoch(struct repl *repl)
 {
-    if (repl->writes && repl->writes->counter_leader)
-        repli_counter_leader_on_epoch(repl, repl->writes->counter_leader);
     if (repl->writes && repl->writes->ops)
         repli_timer_arm_after(repl, &repl->writes->replan, 0);
 }
@@ -799,14 +789,10 @@ static void writes_drain(struct repl *repl)
 static int writes_open(struct repl *repl, struct base_err *err)
 {
     repl->writes = calloc(1, sizeof *repl->writes);
-    if (repl->writes)
-        repl->writes->replan.fired = replan_fired;
-    int rc = repl->writes ? repli_conditional_open(&repl->writes->conditional) : BASE_E_NOMEM;
-    if (rc == BASE_OK && (rc = repli_view_writes_open(repl)) == BASE_OK)
-        rc = repli_counters_open(&repl->writes->counters);
-    if (rc == BASE_OK && !repli_is_coordinator_only(repl))
-        rc = repli_counter_leader_open(repl, &repl->writes->counter_leader);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "cluster: writes: out of memory");
+    if (!repl->writes)
+        return base_err_no_memory(err, "cluster: writes");
+    repl->writes->replan.fired = replan_fired;
+    return BASE_OK;
 }
 
 static void op_close(struct repl *repl, struct repli_write_op *op)
@@ -833,11 +819,7 @@ static void writes_close(struct repl *repl)
     while (part->ops)
         op_close(repl, part->ops);
     repli_batch_notify_close(repl);
-    repli_conditional_close(repl, part->conditional);
-    repli_counters_close(repl, part->counters);
-    repli_counter_leader_close(repl, part->counter_leader);
     repli_replica_write_close(repl);
-    repli_view_writes_close(repl, part->views);
     for (struct repli_write_op *op; (op = part->free_ops) != NULL;) {
         part->free_ops = op->next;
         base_arena_fini(&op->arena);
@@ -849,8 +831,7 @@ static void writes_close(struct repl *repl)
 
 static bool writes_idle(const struct repl *repl)
 {
-    return !repli_batchlog_has_pending_removals(repl) &&
-           repli_view_writes_idle(repl->writes->views);
+    return !repli_batchlog_has_pending_removals(repl);
 }
 
 const struct repli_subsystem repli_writes_part = {
@@ -860,5 +841,4 @@ const struct repli_subsystem repli_writes_part = {
     .close = writes_close,
     .handle = repli_writes_handle,
     .on_epoch = writes_on_epoch,
-    .on_fences = repli_counter_leader_on_fences,
 };

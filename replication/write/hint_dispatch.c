@@ -1,5 +1,5 @@
-/* Hint delivery (Cassandra: HintsDispatcher). A pass delivers the hints stored for one host in
- * creation order.
+/* Hinted handoff: delivery (Cassandra: HintsDispatcher). A pass delivers the hints stored for one
+ * host in creation order.
  *
  * A pass reads a page of hints and sends them as HINTED messages, one at a time and under a
  * throttle shared by all hosts. At the end of the page it deletes the acknowledged hints with one

@@ -1,6 +1,6 @@
-/* The coordinator side of a logged batch. Two live members, the batchlog endpoints, store the batch
- * durably before anything is sent to the replicas, and are notified when it is complete. batchlog.c
- * has the endpoint side and the crash argument.
+/* The coordinator side of the batchlog, for a logged batch. Two live members, the batchlog
+ * endpoints, store the batch durably before anything is sent to the replicas, and are notified when
+ * it is complete. batchlog.c has the endpoint side and the crash argument.
  *
  * Invariants:
  *  1. Each member is tried at most once. An endpoint that certainly did not store the batch is

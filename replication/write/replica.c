@@ -1,6 +1,6 @@
 /* The replica side of writes (Cassandra: MutationVerbHandler). Validates the mutations, applies
  * them as one group and replies. Handles WRITE, REPAIR and HINTED, and also WRITE_BATCH, whose
- * group includes the batchlog entry (batchlog.c). Conditional writes are in conditional.c.
+ * group includes the batchlog entry (batchlog.c).
  *
  * Invariants:
  *  1. An inbound request is released exactly once, by the reply that follows its store operation.
@@ -284,16 +284,8 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
 
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in)
 {
-    if (repli_is_expired(repl, in)) { /* it waited too long for its epoch */
-        repl->stats.messages_expired++;
-        repli_drop(repl, in);
-    } else if (in->message.verb == REPL_VERB_WRITE_IF) {
-        repli_conditional_handle(repl, in);
-    } else if (in->message.verb == REPL_VERB_COUNTER) {
-        repli_counter_handle(repl, in);
-    } else if (in->message.verb == REPL_VERB_WRITE_BATCH) {
+    if (in->message.verb == REPL_VERB_WRITE_BATCH)
         handle_batch(repl, in);
-    } else {
+    else
         repli_replica_write(repl, in, in->message.body);
-    }
 }

@@ -7,17 +7,35 @@
 struct base_err;
 struct base_keyspace;
 struct repl;
-struct repl_inbound;
 struct repl_write;
 
-/* Handles a WRITE, WRITE_BATCH, WRITE_IF, COUNTER, REPAIR or HINTED request. */
-void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
-
+/* Resets write->outcome and write->state before a write of any kind starts. */
+void repli_write_reset_outcome(struct repl_write *write);
+/* Coordinates a write that has no condition and no counters, on behalf of a client. Works like
+ * repl_write_start(), but must be called inside an event. */
+void repli_write_start_plain(struct repl *repl, struct repl_write *write);
+/* Replicates a counter mutation that the local replica has already applied, at the write's
+ * consistency level. The write may have taken effect even if it fails. */
+void repli_write_lead(struct repl *repl, struct repl_write *write);
 /* Starts an internal write, such as a hint whose replicas have changed, a replayed batch or a value
  * chosen by Paxos. Works like repl_write_start(), but succeeds only when every replica has
  * acknowledged the write or has a stored hint. Replicas that are not eligible for a hint (hint
  * window exceeded, handoff disabled) are ignored if the consistency level is met. */
 void repli_write_settle(struct repl *repl, struct repl_write *write);
+/* Returns true if repli_deferred_next() accepts all mutations of the write and this node's data is
+ * not older than the purge horizon. An epoch that the node has just learned may have moved the
+ * horizon past the mutations. */
+bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us);
+/* Returns the time in microseconds from which the age of these view updates counts, or 0 for now.
+ * The updates repeat cells of this node's rows. If the node may have stale data without knowing it
+ * yet, they are dated as old as that data, so they are discarded if the purge horizon has passed
+ * it. */
+int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates);
+/* Writes mutations from hints or the batchlog as repli_write_settle() does. `deferred_us` is the
+ * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
+ * inherit that time. If the write must be replanned and repli_deferred_next() no longer accepts all
+ * of its mutations, it fails, and the caller filters them again at its next attempt. */
+void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us);
 /* Returns OK if this node accepts writes now, or CLOSED if it is closing. If `client` is true, the
  * write is a client's, and also fails if the node is drained (CLOSED), is too old for the cluster's
  * version (UNAVAILABLE), or fails repli_clocks_check_writable(). */
@@ -48,8 +66,6 @@ void repli_hints_get(const struct repl *repl, struct base_uuid host_id, uint64_t
 extern const struct repli_subsystem repli_hints_part;
 
 extern const struct repli_subsystem repli_batchlog_part;
-
-extern const struct repli_subsystem repli_view_build_part;
 
 extern const struct repli_subsystem repli_writes_part;
 

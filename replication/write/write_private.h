@@ -1,5 +1,5 @@
 /* Types and functions shared by the files of the write path, chiefly coordinator.c, plan.c,
- * conditional.c, replica.c, hints.c, hint_dispatch.c and batchlog.c.
+ * replica.c, hints.c, hint_dispatch.c and batchlog.c.
  *
  * A client's write is one `repli_write_op`. Its mutations are grouped into replica batches (called
  * units in the code), each of which has one write set and fits in one message. A unit has a slot
@@ -11,6 +11,8 @@
 #include <math.h>
 
 #include "replication/core/core.h"
+#include "replication/write/batchlog.h"
+#include "replication/write/write.h"
 
 struct base_mutation;
 struct base_source;
@@ -89,8 +91,6 @@ struct repli_replica_batch {
 
 /* The coordinator's view of a logged batch and its batchlog endpoints (logged_batch.c). */
 #define REPLI_BATCH_ENDPOINTS 2
-#define REPLI_BATCH_ID_LEN 16
-#define REPLI_BATCH_HEAD (REPLI_BATCH_ID_LEN + 8) /* batch header: id, creation time */
 struct repli_batch_endpoint {
     struct repli_call call;
     struct repli_batch *batch;
@@ -181,20 +181,6 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
  * tombstones that shadow them may have been purged. Returns false if there are no more. */
 bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t created_us,
                          int64_t now_s, struct base_mutation *m, struct base_slice *out);
-/* Returns true if repli_deferred_next() accepts all mutations of the write and this node's data is
- * not older than the purge horizon. An epoch that the node has just learned may have moved the
- * horizon past the mutations. */
-bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us);
-/* Returns the time in microseconds from which the age of these view updates counts, or 0 for now.
- * The updates repeat cells of this node's rows. If the node may have stale data without knowing it
- * yet, they are dated as old as that data, so they are discarded if the purge horizon has passed
- * it. */
-int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates);
-/* Writes mutations from hints or the batchlog as repli_write_settle() does. `deferred_us` is the
- * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
- * inherit that time. If the write must be replanned and repli_deferred_next() no longer accepts all
- * of its mutations, it fails, and the caller filters them again at its next attempt. */
-void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us);
 /* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. A
  * hint that another member stores for this node retains its age only if all members have
  * REPL_FEATURE_DATED_HINTS. */
@@ -216,29 +202,18 @@ BASE_MUST int repli_deferred_value_put(struct base_buf *out, int64_t created_us,
  * corrupt. */
 bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
                               struct base_slice *mutations);
-/* The replica side (replica.c, conditional.c). */
+
+/* The replica side (replica.c). */
 
 /* Applies the mutations in `body`, which is part of in->message, and replies. */
 void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base_slice body);
-/* Handles a WRITE_IF request. */
-void repli_conditional_handle(struct repl *repl, struct repl_inbound *in);
-/* Coordinates a client's conditional write. Passes it to Paxos unless a single replica decides. */
-void repli_conditional_start(struct repl *repl, struct repl_write *write);
+/* Frees the cached replica operations. */
+void repli_replica_write_close(struct repl *repl);
+/* Handles a WRITE, WRITE_BATCH, REPAIR or HINTED request. */
+void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
 
-/* Returns true if the write's first mutation is for a counter table. */
+/* The state of the write subsystem (coordinator.c). */
 
-bool repli_is_counter_write(const struct repl *repl, const struct repl_write *write);
-/* Coordinates a client's counter write (counter.c). */
-void repli_counter_start(struct repl *repl, struct repl_write *write);
-/* Handles a COUNTER request as the leader (counter_leader.c). */
-void repli_counter_handle(struct repl *repl, struct repl_inbound *in);
-/* Replicates a counter mutation that the local replica has already applied, at the write's
- * consistency level. The write may have taken effect even if it fails. */
-void repli_write_lead(struct repl *repl, struct repl_write *write);
-struct repli_counters;
-struct repli_counter_leader;
-
-struct repli_conditional; /* conditional.c */
 struct repli_replica_op;
 struct repli_writes {
     struct repli_write_op *ops, *free_ops;
@@ -252,21 +227,9 @@ struct repli_writes {
     size_t free_op_count;
     struct repli_replica_op *free_replica_ops;
     size_t free_replica_op_count;
-    struct repli_conditional *conditional;
-    struct repli_view_writes *views;
-    struct repli_counters *counters;
-    struct repli_counter_leader *counter_leader;
 };
-BASE_MUST int repli_conditional_open(struct repli_conditional **out);
-void repli_conditional_close(struct repl *repl, struct repli_conditional *part);
-void repli_replica_write_close(struct repl *repl);
 
 /* The coordinator side of the batchlog (logged_batch.c). */
-
-/* Writes the header of a new batch: a random id and the current time. */
-void repli_batch_head_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEAD]);
-/* Sets the creation time in a batch header to now, leaving the id unchanged. */
-void repli_batch_time_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEAD]);
 
 /* Stores the mutations on two live batchlog endpoints. Returns PENDING if batch->done will be
  * called from a later event, or DONE if batch->rc already holds the result. */
@@ -277,10 +240,6 @@ enum repl_answer repli_batch_store(struct repl *repl, struct repli_batch *batch,
 void repli_batch_notify_endpoints(struct repl *repl, struct repli_batch *batch);
 /* Cancels the batch's RPCs and frees its contents, but not the struct. */
 void repli_batch_cancel(struct repl *repl, struct repli_batch *batch);
-/* Queues a BATCH_DONE notification for a member, which may be this node. Notifications are sent
- * together after a short delay, or without delay while the node drains. */
-void repli_batch_notify_done(struct repl *repl, struct base_uuid host_id,
-                             const uint8_t id[REPLI_BATCH_ID_LEN]);
 void repli_batch_notify_all(struct repl *repl); /* sends the queued notifications now */
 void repli_batch_notify_close(struct repl *repl);
 /* Stores the endpoint's batch in the local batchlog. If this returns OK, the result is reported
@@ -294,46 +253,5 @@ bool repli_batchlog_done(struct repl *repl, struct base_slice ids);
  * definitely did not store it, so another one may be tried. */
 void repli_batch_endpoint_ended(struct repl *repl, struct repli_batch_endpoint *endpoint, int rc,
                                 bool certainly_not);
-
-/* Materialized views (views.c). */
-
-/* Maximum size in bytes of the view updates of one write. */
-#define REPLI_VIEW_UPDATES_MAX ((size_t)32 << 20)
-struct repli_view_writes;
-BASE_MUST int repli_view_writes_open(struct repl *repl);
-bool repli_view_writes_idle(const struct repli_view_writes *part);
-void repli_view_writes_close(struct repl *repl, struct repli_view_writes *part);
-/* Submits a write like the store port's submit(), and also maintains the affected views. */
-enum repl_answer repli_views_submit(struct repl *repl, struct repl_store_op *op);
-
-/* Batchlog entries that a replica stores together with their mutations (batchlog.c). */
-
-struct repli_deferred;
-enum repli_deferred_state { REPLI_DEFERRED_ABSENT, REPLI_DEFERRED_WRITING, REPLI_DEFERRED_STORED };
-/* Returns whether the local entry with this id is absent, being written or stored. */
-enum repli_deferred_state repli_batchlog_find(const struct repl *repl,
-                                              const uint8_t id[REPLI_BATCH_ID_LEN]);
-/* Appends a batchlog entry (one mutation) and then the batch's mutations to `group`, and sets *out
- * to the new entry. The caller must write them as one commit log group with REPL_DURABLE_LOG and
- * pass the result to repli_batchlog_written(). Returns OK, OVERLOADED or NOMEM. */
-BASE_MUST int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
-                                    uint64_t accepted_epoch, size_t mutation_count,
-                                    struct base_slice mutations, struct base_buf *group,
-                                    struct repli_deferred **out);
-/* Reports the result of the store write that contained the entry. Schedules its replay, or deletes
- * it if BATCH_DONE has already arrived. Frees the entry if it was certainly not stored. */
-void repli_batchlog_written(struct repl *repl, struct repli_deferred *kept, int rc);
-#define REPLI_BATCH_RECORD_OVERHEAD 192u /* bytes in an entry besides the batch's mutations */
-/* Records that all of the entry's mutations were written locally in the same group, so they need
- * not be written here again until ownership changes. Call it before repli_batchlog_written(). */
-void repli_batchlog_applied(struct repl *repl, struct repli_deferred *kept);
-/* Returns true if the entry is stored, was marked by repli_batchlog_applied(), and ownership has
- * not changed since. */
-bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN]);
-/* Works like repli_batchlog_record(), but appends only the entry and does not stamp the mutations
- * with an epoch. No entry with this id may exist yet. */
-BASE_MUST int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
-                                 size_t mutation_count, struct base_slice mutations,
-                                 struct base_buf *group, struct repli_deferred **out);
 
 #endif

@@ -198,3 +198,10 @@ tests_unit_replication_counter_counters_test_SOURCES = tests/unit/replication/wr
 	tests/unit/replication/write/storm.c tests/unit/replication/write/storm.h
 tests_unit_replication_counter_counters_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_counter_counters_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)
+
+check_PROGRAMS += tests/unit/replication/lwt/single_replica_test
+TESTS += tests/unit/replication/lwt/single_replica_test
+tests_unit_replication_lwt_single_replica_test_SOURCES = tests/unit/replication/lwt/single_replica_test.c \
+	tests/unit/replication/write/write_lib.c tests/unit/replication/write/write_lib.h
+tests_unit_replication_lwt_single_replica_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_replication_lwt_single_replica_test_LDADD = $(CLUSTER_LIBS) $(CHECK_LIBS)

@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/consistency.h"
 #include "base/page/page.h"
+#include "base/row/condition.h"
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/schema/tombstone_gc.h"
@@ -480,4 +482,18 @@ void wt_isolate(size_t node, bool blocked)
     for (size_t j = 0; j < w.node_count; j++)
         if (j != node)
             cluster_link(&w, node, j)->blocked = cluster_link(&w, j, node)->blocked = blocked;
+}
+
+void wt_init_if_not_exists(struct wt_write *t, size_t node, int k, const char *v)
+{
+    wt_write_init(t, BASE_CL_ONE);
+    wt_add(t, node, k, 1, v, 0);
+    struct base_reader in = base_reader(base_buf_view(&t->mutations));
+    struct base_mutation m;
+    struct base_slice ckey, row;
+    ck_assert(base_mutation_decode(&in, &m) && base_mutation_row(&m.rows, &ckey, &row));
+    ck_assert_int_eq(base_buf_put_varint(&t->condition, 1), BASE_OK);
+    ck_assert_int_eq(base_condition_put_row(&t->condition, BASE_CONDITION_NOT_EXISTS, ckey),
+                     BASE_OK);
+    t->write.what.condition = base_buf_view(&t->condition);
 }

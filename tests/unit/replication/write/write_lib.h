@@ -50,6 +50,8 @@ struct wt_write {
 /* Appends a mutation that sets row `c` of partition `k` to `v`, or deletes the row if `v` is NULL.
  * If `ts` is 0, the next timestamp of `node` is used. */
 void wt_add(struct wt_write *write, size_t node, int k, int c, const char *v, int64_t ts);
+/* Initializes `t` as INSERT IF NOT EXISTS of row 1 of partition `k`, at consistency level ONE. */
+void wt_init_if_not_exists(struct wt_write *t, size_t node, int k, const char *v);
 /* Appends a mutation that adds `n` to the row's counter. Requires the `counters` option. */
 void wt_add_count(struct wt_write *write, size_t node, int k, int c, int64_t n);
 void wt_write_init(struct wt_write *write, int consistency);

@@ -1,0 +1,20 @@
+/* Counter updates. A leader applies each update to its own shard and replicates the result
+ * (README.md). */
+#ifndef REPLICATION_COUNTER_COUNTER_H
+#define REPLICATION_COUNTER_COUNTER_H
+
+#include "replication/core/subsystem.h"
+
+struct repl_write;
+
+/* Returns true if the write's first mutation is for a counter table. */
+bool repli_is_counter_write(const struct repl *repl, const struct repl_write *write);
+/* Coordinates a client's counter write. Calls write->done, possibly before it returns. */
+void repli_counter_start(struct repl *repl, struct repl_write *write);
+
+extern const struct repli_subsystem repli_counter_coordinator_part;
+/* Handles COUNTER requests. It must be closed after the coordinator, which refers to its
+ * updates. */
+extern const struct repli_subsystem repli_counter_leader_part;
+
+#endif
