@@ -151,8 +151,6 @@ struct repl_read_need repl_read_need(const struct repl *repl,
 
 /* Returns the version that all members support, or 0 if the node is not in a cluster yet. */
 unsigned repl_version(const struct repl *repl);
-/* Returns the versions that this program supports. */
-struct base_versions repl_versions(const struct repl *repl);
 /* Sets the fields of a decoded log entry that depend on the versions of the members in `ring`, the
  * state that it is applied to. Call it before base_schema_apply(). */
 void repl_change_set_features(struct base_change *change, const struct ring_state *ring);
@@ -234,8 +232,6 @@ void repl_trace_observer_end(struct repl *repl, struct repl_trace_observer *obse
 uint64_t repl_trace_observer_set(struct repl *repl, uint64_t id);
 
 void repl_repair_start(struct repl *repl, struct repl_repair *repair);
-/* Cancels the repair without calling its `done`. */
-void repl_repair_cancel(struct repl *repl, struct repl_repair *repair);
 /* Iterates over the running repairs, including automatic ones, newest first. Returns NULL at the
  * end. */
 const struct repl_repair *repl_repair_next(const struct repl *repl,

@@ -391,7 +391,7 @@ enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op)
 void repli_event_begin(struct repl *repl);
 void repli_event_end(struct repl *repl);
 
-/* Entry points of the subsystems. */
+/* Declarations that several subsystems share. */
 
 /* One member's entry in a LIVENESS reply to a coordinator-only node. */
 struct repli_liveness {

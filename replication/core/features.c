@@ -43,11 +43,6 @@ unsigned repl_version(const struct repl *repl)
     return repl->version;
 }
 
-struct base_versions repl_versions(const struct repl *repl)
-{
-    return repl->config.versions;
-}
-
 bool repl_has(const struct repl *repl, enum repl_feature feature)
 {
     return repl->version >= repl_features[feature].version;

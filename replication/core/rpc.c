@@ -1,12 +1,6 @@
 /* Internode RPC: sends requests, tracks them until their reply or timeout, and sends replies.
  *
- * Invariants:
- *  1. The clock is read when an event begins, and that time holds for the whole event.
- *  2. A pending call is in the hash table under its id and has an armed timer. Its `done` runs
- *     once.
- *  3. A request from a later epoch waits in `behind` until this node reaches that epoch or the
- *     request's deadline passes.
- *  4. schema->epoch == ring->epoch at all times. */
+ * A pending call is in the hash table under its id and has an armed timer. Its `done` runs once. */
 #include "base/clock.h"
 #include "replication/core/addresses.h"
 #include "replication/core/core.h"

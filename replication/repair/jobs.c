@@ -531,15 +531,6 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
     repli_event_end(repl);
 }
 
-void repl_repair_cancel(struct repl *repl, struct repl_repair *repair)
-{
-    repli_event_begin(repl);
-    if (repair->state)
-        job_free(repair->state);
-    repair->state = NULL;
-    repli_event_end(repl);
-}
-
 const struct repl_repair *repl_repair_next(const struct repl *repl, const struct repl_repair *after)
 {
     const struct repli_repair_job *job = after ? ((struct repli_repair_job *)after->state)->next
