@@ -44,13 +44,13 @@ void repl_on_reply(struct repl *repl, const struct base_message *message)
     repli_event_begin(repl);
     struct repli_call *call = repli_call_find(repl, message->id);
     repl->stats.messages_received++;
-    static const struct base_uuid nobody;
+    static const struct base_uuid any_host;
     if (call && message->unknown) { /* the request may have been executed */
         base_logf(repl->ports.log, BASE_LOG_WARN, unknown_text, message->unknown);
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         call = NULL;
     }
-    if (call && !base_uuid_equal(call->to, message->sender) && !base_uuid_equal(call->to, nobody))
+    if (call && !base_uuid_equal(call->to, message->sender) && !base_uuid_equal(call->to, any_host))
         call = NULL;
     bool diverged = call && repli_divergence_check(repl, message);
     if (diverged)
@@ -97,42 +97,42 @@ void repl_on_unanswered(struct repl *repl, uint64_t id)
  * the sender's epoch, or requests a vote on the next log entry. Such a request is deferred until
  * this node has reached that epoch. */
 static const struct verb {
-    const struct repli_subsystem *part;
+    const struct repli_subsystem *subsystem;
     bool waits;
 } verbs[] = {
-    [REPL_VERB_GOSSIP] = {&repli_gossip_part, false},
-    [REPL_VERB_GOSSIP_ACK2] = {&repli_gossip_part, false},
-    [REPL_VERB_LIVENESS] = {&repli_gossip_part, false},
-    [REPL_VERB_ECHO] = {&repli_gossip_part, true},
-    [REPL_VERB_META_PREPARE] = {&repli_metadata_part, true},
-    [REPL_VERB_META_ACCEPT] = {&repli_metadata_part, true},
-    [REPL_VERB_META_LEARN] = {&repli_metadata_part, false},
-    [REPL_VERB_META_FETCH] = {&repli_metadata_part, false},
-    [REPL_VERB_META_PROPOSE] = {&repli_metadata_part, false},
-    [REPL_VERB_META_SEED] = {&repli_join_part, false},
-    [REPL_VERB_LOCATE] = {&repli_locator_part, false},
-    [REPL_VERB_CALL_BACK] = {&repli_reachability_part, false},
-    [REPL_VERB_WRITE] = {&repli_writes_part, true},
-    [REPL_VERB_WRITE_BATCH] = {&repli_writes_part, true},
-    [REPL_VERB_REPAIR] = {&repli_writes_part, true},
-    [REPL_VERB_HINTED] = {&repli_writes_part, true},
-    [REPL_VERB_WRITE_IF] = {&repli_lwt_part, true},
-    [REPL_VERB_COUNTER] = {&repli_counter_leader_part, true},
-    [REPL_VERB_READ] = {&repli_reads_part, true},
-    [REPL_VERB_COPY] = {&repli_reads_part, true},
-    [REPL_VERB_SALVAGE] = {&repli_reads_part, true},
-    [REPL_VERB_FENCES] = {&repli_reads_part, true},
-    [REPL_VERB_INCREMENTAL_REPAIR] = {&repli_repairs_part, true},
-    [REPL_VERB_BLOCKS] = {&repli_streaming_part, true},
-    [REPL_VERB_HINT] = {&repli_hints_part, true},
-    [REPL_VERB_HINT_DATED] = {&repli_hints_part, true},
-    [REPL_VERB_BATCH] = {&repli_batchlog_part, true},
-    [REPL_VERB_BATCH_DONE] = {&repli_batchlog_part, true},
-    [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_part, true},
-    [REPL_VERB_PAXOS_ACCEPT] = {&repli_paxos_part, true},
-    [REPL_VERB_PAXOS_RECORDS] = {&repli_paxos_part, true},
-    [REPL_VERB_PAXOS_STATUS] = {&repli_paxos_part, false},
-    [REPL_VERB_PAXOS_DONE] = {&repli_paxos_part, false},
+    [REPL_VERB_GOSSIP] = {&repli_gossip_subsystem, false},
+    [REPL_VERB_GOSSIP_ACK2] = {&repli_gossip_subsystem, false},
+    [REPL_VERB_LIVENESS] = {&repli_gossip_subsystem, false},
+    [REPL_VERB_ECHO] = {&repli_gossip_subsystem, true},
+    [REPL_VERB_META_PREPARE] = {&repli_metadata_subsystem, true},
+    [REPL_VERB_META_ACCEPT] = {&repli_metadata_subsystem, true},
+    [REPL_VERB_META_LEARN] = {&repli_metadata_subsystem, false},
+    [REPL_VERB_META_FETCH] = {&repli_metadata_subsystem, false},
+    [REPL_VERB_META_PROPOSE] = {&repli_metadata_subsystem, false},
+    [REPL_VERB_META_SEED] = {&repli_join_subsystem, false},
+    [REPL_VERB_LOCATE] = {&repli_locator_subsystem, false},
+    [REPL_VERB_CALL_BACK] = {&repli_reachability_subsystem, false},
+    [REPL_VERB_WRITE] = {&repli_writes_subsystem, true},
+    [REPL_VERB_WRITE_BATCH] = {&repli_writes_subsystem, true},
+    [REPL_VERB_REPAIR] = {&repli_writes_subsystem, true},
+    [REPL_VERB_HINTED] = {&repli_writes_subsystem, true},
+    [REPL_VERB_WRITE_IF] = {&repli_lwt_subsystem, true},
+    [REPL_VERB_COUNTER] = {&repli_counter_leader_subsystem, true},
+    [REPL_VERB_READ] = {&repli_reads_subsystem, true},
+    [REPL_VERB_COPY] = {&repli_reads_subsystem, true},
+    [REPL_VERB_SALVAGE] = {&repli_reads_subsystem, true},
+    [REPL_VERB_FENCES] = {&repli_reads_subsystem, true},
+    [REPL_VERB_INCREMENTAL_REPAIR] = {&repli_repairs_subsystem, true},
+    [REPL_VERB_BLOCKS] = {&repli_streaming_subsystem, true},
+    [REPL_VERB_HINT] = {&repli_hints_subsystem, true},
+    [REPL_VERB_HINT_DATED] = {&repli_hints_subsystem, true},
+    [REPL_VERB_BATCH] = {&repli_batchlog_subsystem, true},
+    [REPL_VERB_BATCH_DONE] = {&repli_batchlog_subsystem, true},
+    [REPL_VERB_PAXOS_PREPARE] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_PAXOS_ACCEPT] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_PAXOS_RECORDS] = {&repli_paxos_subsystem, true},
+    [REPL_VERB_PAXOS_STATUS] = {&repli_paxos_subsystem, false},
+    [REPL_VERB_PAXOS_DONE] = {&repli_paxos_subsystem, false},
 };
 
 /* Passes a request that has not expired to the handler of its verb. */
@@ -149,8 +149,8 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
         snprintf(text, sizeof text, unknown_text, in->message.unknown);
     else
         snprintf(text, sizeof text, "this node does not know message %u: upgrade it", verb);
-    if (verb < BASE_COUNT(verbs) && verbs[verb].part && !in->message.unknown)
-        verbs[verb].part->handle(repl, in);
+    if (verb < BASE_COUNT(verbs) && verbs[verb].subsystem && !in->message.unknown)
+        verbs[verb].subsystem->handle(repl, in);
     else
         repli_reply_failure(repl, in, BASE_E_VERSION, (struct base_slice){0}, text);
 }
@@ -266,7 +266,7 @@ void repl_write_start(struct repl *repl, struct repl_write *write)
     if (repli_is_counter_write(repl, write))
         repli_counter_start(repl, write);
     else if (write->what.condition.len)
-        repli_conditional_start(repl, write);
+        repli_lwt_start(repl, write);
     else
         repli_write_start_plain(repl, write);
     repli_event_end(repl);
@@ -318,45 +318,46 @@ static int copy_config(struct repl *repl, const struct repl_config *config)
     return rc;
 }
 
-static const struct repli_subsystem behind_part = {.on_epoch = behind_on_epoch};
+static const struct repli_subsystem behind_subsystem = {.on_epoch = behind_on_epoch};
 
 /* The subsystems, in the order in which they are opened. They are closed in reverse. Views and
  * counters precede the write coordinator, because closing it completes the writes that they have
  * started, and their callbacks need their state. */
-static const struct repli_subsystem *const parts[] = {
-    &repli_divergence_part,
-    &repli_snitch_part,
-    &repli_gossip_part,
-    &repli_coordinator_only_part,
-    &repli_metadata_part,
-    &repli_reachability_part,
-    &repli_join_part,
-    &repli_locator_part,
-    &repli_hints_part,
-    &repli_batchlog_part,
-    &repli_view_build_part,
-    &repli_view_updates_part,
-    &repli_counter_leader_part,
-    &repli_counter_coordinator_part,
-    &repli_lwt_part,
-    &repli_writes_part,
-    &repli_reads_part,
-    &repli_paxos_part,
-    &repli_streaming_part,
-    &repli_old_copy_part,
-    &repli_repairs_part,
-    &repli_heal_part,
-    &behind_part,
+static const struct repli_subsystem *const subsystems[] = {
+    &repli_divergence_subsystem,
+    &repli_snitch_subsystem,
+    &repli_gossip_subsystem,
+    &repli_coordinator_only_subsystem,
+    &repli_metadata_subsystem,
+    &repli_reachability_subsystem,
+    &repli_join_subsystem,
+    &repli_locator_subsystem,
+    &repli_hints_subsystem,
+    &repli_batchlog_subsystem,
+    &repli_view_build_subsystem,
+    &repli_view_updates_subsystem,
+    &repli_counter_leader_subsystem,
+    &repli_counter_coordinator_subsystem,
+    &repli_lwt_subsystem,
+    &repli_writes_subsystem,
+    &repli_reads_subsystem,
+    &repli_paxos_subsystem,
+    &repli_streaming_subsystem,
+    &repli_old_copy_subsystem,
+    &repli_repairs_subsystem,
+    &repli_heal_subsystem,
+    &behind_subsystem,
     NULL,
 };
 
-static int open_parts(struct repl *repl, const struct repl_initial *initial, struct base_err *err)
+static int open_subsystems(struct repl *repl, const struct repl_initial *initial,
+                           struct base_err *err)
 {
     int rc = BASE_OK;
     repl->initial = initial;
-    REPLI_EACH_PART(repl, part, open)
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, open)
     if (rc == BASE_OK)
-        rc = part->open(repl, err);
+        rc = subsystem->open(repl, err);
     repl->initial = NULL;
     return rc;
 }
@@ -373,7 +374,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     if (!repl)
         return base_err_no_memory(err, "cluster");
     base_arena_init(&repl->arena);
-    repl->parts = parts;
+    repl->subsystems = subsystems;
     repl->ports = *ports;
     repl->schema = base_schema_acquire(initial->schema);
     repl->ring = ring_state_acquire(initial->ring);
@@ -390,7 +391,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     if (rc == BASE_OK)
         rc = repli_check_cluster_version(repl, err);
     if (rc == BASE_OK)
-        rc = open_parts(repl, initial, err);
+        rc = open_subsystems(repl, initial, err);
     repli_event_end(repl);
     if (rc == BASE_OK)
         *out = repl;
@@ -405,8 +406,8 @@ void repl_start(struct repl *repl)
     BASE_ASSERT(!repl->started);
     repl->started = true;
     repli_fences_refresh(repl);
-    REPLI_EACH_PART(repl, part, start)
-    part->start(repl);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, start)
+    subsystem->start(repl);
     repli_event_end(repl);
 }
 
@@ -418,9 +419,9 @@ void repl_close(struct repl *repl)
     repl->closing = true;
     /* Close in reverse order. The subsystems that serve client requests come first, because they
      * need the others while they terminate those requests. */
-    for (size_t i = BASE_COUNT(parts) - 1; i > 0; i--)
-        if (parts[i - 1]->close)
-            parts[i - 1]->close(repl);
+    for (size_t i = BASE_COUNT(subsystems) - 1; i > 0; i--)
+        if (subsystems[i - 1]->close)
+            subsystems[i - 1]->close(repl);
     while (repl->behind) {
         struct repl_inbound *in = repl->behind;
         repl->behind = in->next;
@@ -445,8 +446,8 @@ void repl_drain(struct repl *repl)
 {
     repli_event_begin(repl);
     repl->draining = true;
-    REPLI_EACH_PART(repl, part, drain)
-    part->drain(repl);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, drain)
+    subsystem->drain(repl);
     if (repl->ports.changed) /* the stage has changed */
         repl->ports.changed(repl->ports.ctx);
     repli_event_end(repl);
@@ -454,8 +455,8 @@ void repl_drain(struct repl *repl)
 
 bool repl_is_idle(const struct repl *repl)
 {
-    REPLI_EACH_PART(repl, part, is_idle)
-    if (!part->is_idle(repl))
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, is_idle)
+    if (!subsystem->is_idle(repl))
         return false;
     return repl->client_requests == 0 && repl->stats.requests_in_flight == 0 &&
            repl->store_ops == 0 && repl->meta_ops == 0 && !repl->behind;

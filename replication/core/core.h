@@ -177,7 +177,7 @@ bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_sl
 struct repli_wait {
     /* Resumes the read from a later event. Also called during close, when the read must not
      * continue. */
-    void (*go_on)(struct repl *repl, struct repli_wait *wait);
+    void (*resume)(struct repl *repl, struct repli_wait *wait);
     struct repli_wait *next;
     bool is_late; /* the read must restart on all replicas */
 };
@@ -284,8 +284,8 @@ struct repl {
     uint64_t horizon_epoch;
     /* The join was rejected. This node may be a copy of a live member, with the same identity. */
     bool is_refused;
-    const struct repli_subsystem *const *parts; /* NULL-terminated */
-    const struct repl_initial *initial;         /* set only during repl_open() */
+    const struct repli_subsystem *const *subsystems; /* NULL-terminated */
+    const struct repl_initial *initial;              /* set only during repl_open() */
     /* The source of liveness: gossip, or the contact of a coordinator-only node. */
     bool (*is_alive)(const struct repl *repl, struct base_uuid host_id);
     /* Replaces the store's `submit` for writes while materialized views exist

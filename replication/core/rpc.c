@@ -42,8 +42,8 @@ void repli_call_end_undelivered(struct repl *repl, struct repli_call *call)
 {
     struct base_uuid to = call->to;
     repli_call_end(repl, call, BASE_E_UNAVAILABLE, NULL);
-    REPLI_EACH_PART(repl, part, on_undelivered)
-    part->on_undelivered(repl, to);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_undelivered)
+    subsystem->on_undelivered(repl, to);
 }
 
 static void call_timed_out(struct repl *repl, struct repli_timer *timer)

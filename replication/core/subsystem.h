@@ -27,8 +27,9 @@ struct repli_subsystem {
     void (*handle)(struct repl *repl, struct repl_inbound *in);
     /* Called after new ring and schema snapshots have taken effect. */
     void (*on_epoch)(struct repl *repl);
-    /* Reports that the node `who` is at `epoch`, which need not be later than the local epoch. */
-    void (*heard_epoch)(struct repl *repl, struct base_uuid who, uint64_t epoch);
+    /* Reports that the node `host_id` is at `epoch`, which need not be later than the local
+     * epoch. */
+    void (*heard_epoch)(struct repl *repl, struct base_uuid host_id, uint64_t epoch);
     /* Report that a peer has come back up, and that a message could not be delivered to a peer. */
     void (*on_alive)(struct repl *repl, struct base_uuid host_id);
     void (*on_undelivered)(struct repl *repl, struct base_uuid host_id);
@@ -45,8 +46,9 @@ struct repli_subsystem {
 };
 
 /* Iterates over the subsystems that implement the hook `function`. */
-#define REPLI_EACH_PART(repl, part, function)                                                      \
-    for (const struct repli_subsystem *const *at_ = (repl)->parts, *part; (part = *at_); at_++)    \
-        if (part->function)
+#define REPLI_EACH_SUBSYSTEM(repl, subsystem, function)                                            \
+    for (const struct repli_subsystem *const *at_ = (repl)->subsystems, *subsystem;                \
+         (subsystem = *at_); at_++)                                                                \
+        if (subsystem->function)
 
 #endif

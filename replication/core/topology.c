@@ -116,8 +116,8 @@ void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_st
     repli_routes_prune(repl);
     base_schema_release(old_schema);
     ring_state_release(old_ring);
-    REPLI_EACH_PART(repl, part, on_epoch)
-    part->on_epoch(repl);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_epoch)
+    subsystem->on_epoch(repl);
     if (repl->ports.changed)
         repl->ports.changed(repl->ports.ctx);
 }
@@ -125,9 +125,9 @@ void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_st
 void repli_liveness_changed(struct repl *repl, size_t member, bool alive)
 {
     BASE_ASSERT(member < repl->ring->member_count);
-    REPLI_EACH_PART(repl, part, on_alive)
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, on_alive)
     if (alive)
-        part->on_alive(repl, repl->ring->members[member].host_id);
+        subsystem->on_alive(repl, repl->ring->members[member].host_id);
     if (repl->ports.changed)
         repl->ports.changed(repl->ports.ctx);
 }
@@ -150,8 +150,8 @@ void repl_get_degraded(struct repl *repl, struct base_degraded *report)
     repli_event_begin(repl);
     if (repl->ports.report_degraded)
         repl->ports.report_degraded(repl->ports.ctx, report);
-    REPLI_EACH_PART(repl, part, report_degraded)
-    part->report_degraded(repl, report);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, report_degraded)
+    subsystem->report_degraded(repl, report);
     repli_event_end(repl);
 }
 
@@ -162,6 +162,6 @@ const struct repl_stats *repl_get_stats(const struct repl *repl)
 
 void repli_note_peer_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
 {
-    REPLI_EACH_PART(repl, part, heard_epoch)
-    part->heard_epoch(repl, who, epoch);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, heard_epoch)
+    subsystem->heard_epoch(repl, who, epoch);
 }

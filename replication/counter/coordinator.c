@@ -24,24 +24,24 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define PARTS_MAX 64u /* concurrent mutations per request */
+#define TASKS_MAX 64u /* concurrent mutations per request */
 #define OP_COST 1024u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
-#define PEERS_KNOWN 256u
+#define PEERS_MAX 256u
 #define CLOCK_DRIFT_US 1000u /* allowed drift between two clocks during a request */
 #define CANDIDATES_MAX 64u
 
 struct counter_request;
 
 /* One mutation of a request, while it is in flight. */
-struct repli_counting_part {
+struct repli_counter_task {
     struct counter_request *request;
     struct repli_call call;
     struct repli_timer timer; /* retry delay, or the deadline if this node is the leader */
     struct base_slice mutation, pkey;
     struct base_uuid leader;
     uint64_t deadline_ns;
-    struct repli_counter_update *own; /* set while this node is the leader */
+    struct repli_counter_update *local_update; /* set while this node is the leader */
     struct repli_failed_leaders failed;
     bool busy;
 };
@@ -52,40 +52,40 @@ struct counter_request {
     struct repl_write *write;
     struct counter_request *next, **prev;
     struct base_shared *bytes;
-    struct base_reader left; /* mutations not yet started */
-    size_t left_count, in_flight, counted;
+    struct base_reader remaining; /* mutations not yet started */
+    size_t remaining_count, in_flight, applied_count;
     uint64_t started_ns, timeout_ns;
     size_t admitted;
     int consistency;
-    bool failed, maybe, running;
-    size_t part_count;
-    struct repli_counting_part parts[];
+    bool failed, maybe_applied, running;
+    size_t task_count;
+    struct repli_counter_task tasks[];
 };
 
 /* The generation that a peer reported in its last response. */
-struct peer_known {
+struct peer_generation {
     struct base_uuid host_id;
     uint32_t generation;
 };
 
 struct repli_counters {
     struct counter_request *requests;
-    struct peer_known known[PEERS_KNOWN];
+    struct peer_generation known[PEERS_MAX];
 };
 
 static void advance_request(struct repl *repl, struct counter_request *c);
-static void part_begin(struct repl *repl, struct repli_counting_part *part);
+static void start_task(struct repl *repl, struct repli_counter_task *task);
 
 /* Leader selection. */
 
-static struct peer_known *peer_slot(const struct repl *repl, struct base_uuid host_id)
+static struct peer_generation *peer_slot(const struct repl *repl, struct base_uuid host_id)
 {
-    return &repl->counters->known[base_get_le64(host_id.b) % PEERS_KNOWN];
+    return &repl->counters->known[base_get_le64(host_id.b) % PEERS_MAX];
 }
 
 static uint32_t generation_of(const struct repl *repl, struct base_uuid host_id)
 {
-    const struct peer_known *known = peer_slot(repl, host_id);
+    const struct peer_generation *known = peer_slot(repl, host_id);
     return base_uuid_equal(known->host_id, host_id) ? known->generation : 0;
 }
 
@@ -213,24 +213,25 @@ static void complete_request(struct repl *repl, struct counter_request *c)
 }
 
 /* Records a failure. The first one becomes the request's outcome. */
-static void note_failure(struct counter_request *c, const struct repli_counter_result *how)
+static void note_failure(struct counter_request *c, const struct repli_counter_result *result)
 {
     struct repl_outcome *outcome = &c->write->outcome;
-    c->maybe |= how->maybe;
+    c->maybe_applied |= result->maybe_applied;
     if (c->failed)
         return;
     c->failed = true;
-    outcome->rc = how->rc;
-    outcome->required = how->required;
-    outcome->received = how->received;
-    outcome->alive = how->alive;
-    outcome->failures = how->failures;
+    outcome->rc = result->rc;
+    outcome->required = result->required;
+    outcome->received = result->received;
+    outcome->alive = result->alive;
+    outcome->failures = result->failures;
     memset(outcome->failed, 0, sizeof outcome->failed);
-    if (how->rc == BASE_E_NOTFOUND) { /* keeps the cause visible if the outcome becomes UNKNOWN */
+    if (result->rc ==
+        BASE_E_NOTFOUND) { /* keeps the cause visible if the outcome becomes UNKNOWN */
         outcome->failures = 1;
-        outcome->failed[0] = (struct repl_failed){.rc = how->rc};
+        outcome->failed[0] = (struct repl_failed){.rc = result->rc};
     }
-    (void)base_err_set(&outcome->err, how->rc, "%.*s", BASE_SLICE_ARG(how->text));
+    (void)base_err_set(&outcome->err, result->rc, "%.*s", BASE_SLICE_ARG(result->text));
 }
 
 /* Sets the final error of a failed request. If any update may have been applied, the error becomes
@@ -239,7 +240,7 @@ static void set_final_error(const struct counter_request *c)
 {
     struct repl_outcome *outcome = &c->write->outcome;
     const struct base_err cause = outcome->err;
-    if (!c->maybe && c->counted == 0) {
+    if (!c->maybe_applied && c->applied_count == 0) {
         if (cause.text[0] == 0)
             (void)base_err_set(&outcome->err, outcome->rc, "counter write: %s; nothing was counted",
                                base_err_words(outcome->rc));
@@ -260,13 +261,13 @@ static void set_final_error(const struct counter_request *c)
 
 /* Returns whether to retry an update that certainly was not applied, and records a leader that is
  * at fault. A leader whose store rejects it is not retried once the others have been tried. */
-static bool should_retry(struct repli_counting_part *part, int rc)
+static bool should_retry(struct repli_counter_task *task, int rc)
 {
     switch (rc) {
     case BASE_E_STALE:
         return true;
     case BASE_E_UNAVAILABLE:
-        (void)add_failed(&part->failed, part->leader);
+        (void)add_failed(&task->failed, task->leader);
         return true;
     case BASE_E_NOSPACE:
     case BASE_E_STOPPED:
@@ -274,163 +275,164 @@ static bool should_retry(struct repli_counting_part *part, int rc)
     case BASE_E_CORRUPT:
     case BASE_E_NOMEM:
     case BASE_E_OVERLOADED:
-        return add_failed(&part->failed, part->leader);
+        return add_failed(&task->failed, task->leader);
     default:
         return false;
     }
 }
 
-void repli_counting_ended(struct repl *repl, struct repli_counting_part *part,
-                          const struct repli_counter_result *how)
+void repli_counter_end_task(struct repl *repl, struct repli_counter_task *task,
+                            const struct repli_counter_result *result)
 {
-    struct counter_request *c = part->request;
-    part->own = NULL;
-    repli_timer_disarm(repl, &part->timer);
-    if (!how->maybe && should_retry(part, how->rc) && !repl->closing &&
-        repli_now(repl) + RETRY_NS < part->deadline_ns) {
-        repli_timer_arm_after(repl, &part->timer, RETRY_NS);
+    struct counter_request *c = task->request;
+    task->local_update = NULL;
+    repli_timer_disarm(repl, &task->timer);
+    if (!result->maybe_applied && should_retry(task, result->rc) && !repl->closing &&
+        repli_now(repl) + RETRY_NS < task->deadline_ns) {
+        repli_timer_arm_after(repl, &task->timer, RETRY_NS);
         return;
     }
-    part->busy = false;
+    task->busy = false;
     c->in_flight--;
-    c->counted += how->rc == BASE_OK;
-    if (how->rc != BASE_OK)
-        note_failure(c, how);
+    c->applied_count += result->rc == BASE_OK;
+    if (result->rc != BASE_OK)
+        note_failure(c, result);
     advance_request(repl, c);
 }
 
 /* Decodes the details of a leader's failure response. If they are missing or malformed, assumes
  * that the update may have been applied. */
-static void read_failure(const struct base_message *reply, struct repli_counter_result *how)
+static void read_failure(const struct base_message *reply, struct repli_counter_result *result)
 {
     struct base_slice detail;
     uint64_t n[5] = {0};
-    uint8_t maybe = 1;
-    (void)repli_failure_get(reply, &detail, &how->text);
+    uint8_t maybe_applied = 1;
+    (void)repli_failure_get(reply, &detail, &result->text);
     struct base_reader in = base_reader(detail);
-    bool read = base_get_u8(&in, &maybe);
+    bool read = base_get_u8(&in, &maybe_applied);
     for (size_t i = 0; read && i < BASE_COUNT(n); i++)
         read = base_get_varint(&in, &n[i]) && (i == 4 || n[i] <= RING_MEMBERS_MAX);
-    how->maybe = !read || maybe;
-    how->required = read ? (unsigned)n[0] : 1;
-    how->received = read ? (unsigned)n[1] : 0;
-    how->alive = read ? (unsigned)n[2] : 1;
-    how->failures = read ? (unsigned)n[3] : 1;
-    how->began_us = read ? n[4] : 0;
+    result->maybe_applied = !read || maybe_applied;
+    result->required = read ? (unsigned)n[0] : 1;
+    result->received = read ? (unsigned)n[1] : 0;
+    result->alive = read ? (unsigned)n[2] : 1;
+    result->failures = read ? (unsigned)n[3] : 1;
+    result->uptime_us = read ? n[4] : 0;
 }
 
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply)
 {
-    struct repli_counting_part *part = BASE_CONTAINER(call, struct repli_counting_part, call);
-    struct peer_known *known = peer_slot(repl, part->leader);
-    struct repli_counter_result how = {
+    struct repli_counter_task *task = BASE_CONTAINER(call, struct repli_counter_task, call);
+    struct peer_generation *known = peer_slot(repl, task->leader);
+    struct repli_counter_result result = {
         .rc = rc, .required = 1, .alive = 1, .received = rc == BASE_OK};
-    const uint32_t before = generation_of(repl, part->leader);
-    const uint64_t asked_us = (repli_now(repl) - call->sent_ns) / 1000;
-    *known = (struct peer_known){part->leader, reply ? reply->generation : 0};
+    const uint32_t before = generation_of(repl, task->leader);
+    const uint64_t elapsed_us = (repli_now(repl) - call->sent_ns) / 1000;
+    *known = (struct peer_generation){task->leader, reply ? reply->generation : 0};
     if (reply && rc != BASE_OK)
-        read_failure(reply, &how);
+        read_failure(reply, &result);
     else if (rc != BASE_OK)
-        how.maybe = rc != BASE_E_UNAVAILABLE && rc != BASE_E_OVERLOADED;
-    if (how.began_us > asked_us + CLOCK_DRIFT_US) /* the previous process never received it */
-        how.maybe = false;
-    if (rc == BASE_E_STALE && !how.maybe && reply && before != reply->generation) {
-        part_begin(repl, part); /* rejected only because the generation was not known yet */
+        result.maybe_applied = rc != BASE_E_UNAVAILABLE && rc != BASE_E_OVERLOADED;
+    if (result.uptime_us > elapsed_us + CLOCK_DRIFT_US) /* the previous process never received it */
+        result.maybe_applied = false;
+    if (rc == BASE_E_STALE && !result.maybe_applied && reply && before != reply->generation) {
+        start_task(repl, task); /* rejected only because the generation was not known yet */
         return;
     }
-    repli_counting_ended(repl, part, &how);
+    repli_counter_end_task(repl, task, &result);
 }
 
-static void part_send(struct repl *repl, struct repli_counting_part *part, int leader)
+static void send_to_leader(struct repl *repl, struct repli_counter_task *task, int leader)
 {
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
-    int rc = base_buf_put_varint(&body, generation_of(repl, part->leader));
+    int rc = base_buf_put_varint(&body, generation_of(repl, task->leader));
     if (rc == BASE_OK)
-        rc = base_buf_put_u8(&body, (uint8_t)part->request->consistency);
+        rc = base_buf_put_u8(&body, (uint8_t)task->request->consistency);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&body, part->mutation);
+        rc = base_buf_put_slice(&body, task->mutation);
     if (rc == BASE_OK) {
-        part->call.done = call_done;
-        repli_call_start(repl, &part->call, repli_member_peer(repl, (size_t)leader),
+        task->call.done = call_done;
+        repli_call_start(repl, &task->call, repli_member_peer(repl, (size_t)leader),
                          REPL_LANE_POINT, REPL_VERB_COUNTER, base_buf_view(&body),
-                         part->deadline_ns - repli_now(repl));
+                         task->deadline_ns - repli_now(repl));
     } else {
-        const struct repli_counter_result how = {
+        const struct repli_counter_result result = {
             .rc = BASE_E_NOMEM, .required = 1, .text = BASE_SLICE_LIT("out of memory")};
-        repli_counting_ended(repl, part, &how);
+        repli_counter_end_task(repl, task, &result);
     }
     base_buf_fini(&body);
 }
 
-static void part_lead(struct repl *repl, struct repli_counting_part *part)
+static void lead_locally(struct repl *repl, struct repli_counter_task *task)
 {
-    struct repli_counter_update *a = calloc(1, sizeof *a);
-    if (!a) {
-        const struct repli_counter_result how = {
+    struct repli_counter_update *update = calloc(1, sizeof *update);
+    if (!update) {
+        const struct repli_counter_result result = {
             .rc = BASE_E_NOMEM, .required = 1, .text = BASE_SLICE_LIT("out of memory")};
-        repli_counting_ended(repl, part, &how);
+        repli_counter_end_task(repl, task, &result);
         return;
     }
-    a->part = part;
-    a->consistency = part->request->consistency;
-    a->deadline_ns = part->deadline_ns;
-    a->mutation = part->mutation;
-    a->bytes = base_shared_acquire(part->request->bytes);
-    part->own = a;
-    repli_timer_arm(repl, &part->timer, part->deadline_ns);
-    repli_counter_lead(repl, a);
+    update->task = task;
+    update->consistency = task->request->consistency;
+    update->deadline_ns = task->deadline_ns;
+    update->mutation = task->mutation;
+    update->bytes = base_shared_acquire(task->request->bytes);
+    task->local_update = update;
+    repli_timer_arm(repl, &task->timer, task->deadline_ns);
+    repli_counter_lead(repl, update);
 }
 
 /* Chooses the leader in the current epoch and passes the mutation to it. */
-static void part_begin(struct repl *repl, struct repli_counting_part *part)
+static void start_task(struct repl *repl, struct repli_counter_task *task)
 {
     struct repl_outcome outcome = {0};
     struct base_mutation m;
     int leader;
-    int rc = repli_counter_find_leader(repl, part->mutation, part->request->consistency,
-                                       &part->failed, &m, &leader, &outcome);
-    if (rc == BASE_OK && repli_now(repl) >= part->deadline_ns)
+    int rc = repli_counter_find_leader(repl, task->mutation, task->request->consistency,
+                                       &task->failed, &m, &leader, &outcome);
+    if (rc == BASE_OK && repli_now(repl) >= task->deadline_ns)
         rc = base_err_set(&outcome.err, BASE_E_TIMEOUT, "no leader was found in time");
     if (rc != BASE_OK) {
-        const struct repli_counter_result how = {.rc = rc,
-                                                 .required = outcome.required,
-                                                 .alive = outcome.alive,
-                                                 .text = base_slice_str(outcome.err.text)};
-        repli_counting_ended(repl, part, &how);
+        const struct repli_counter_result result = {.rc = rc,
+                                                    .required = outcome.required,
+                                                    .alive = outcome.alive,
+                                                    .text = base_slice_str(outcome.err.text)};
+        repli_counter_end_task(repl, task, &result);
         return;
     }
-    part->pkey = m.pkey;
-    part->leader = repl->ring->members[leader].host_id;
-    if (repli_is_self(repl, part->leader))
-        part_lead(repl, part);
+    task->pkey = m.pkey;
+    task->leader = repl->ring->members[leader].host_id;
+    if (repli_is_self(repl, task->leader))
+        lead_locally(repl, task);
     else
-        part_send(repl, part, leader);
+        send_to_leader(repl, task, leader);
 }
 
-static void part_fired(struct repl *repl, struct repli_timer *timer)
+static void task_timer_fired(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_counting_part *part = BASE_CONTAINER(timer, struct repli_counting_part, timer);
-    const struct repli_counter_result late = {.rc = BASE_E_TIMEOUT, .maybe = true, .required = 1};
-    if (!part->own) {
-        part_begin(repl, part);
+    struct repli_counter_task *task = BASE_CONTAINER(timer, struct repli_counter_task, timer);
+    const struct repli_counter_result late = {
+        .rc = BASE_E_TIMEOUT, .maybe_applied = true, .required = 1};
+    if (!task->local_update) {
+        start_task(repl, task);
         return;
     }
-    part->own->part = NULL; /* the update continues, but its result is discarded */
-    repli_counting_ended(repl, part, &late);
+    task->local_update->task = NULL; /* the update continues, but its result is discarded */
+    repli_counter_end_task(repl, task, &late);
 }
 
 /* Requests. */
 
-/* Returns an idle part, or NULL if all are busy or a mutation of `pkey` is in flight. */
-static struct repli_counting_part *find_idle_part(struct counter_request *c, struct base_slice pkey)
+/* Returns an idle task, or NULL if all are busy or a mutation of `pkey` is in flight. */
+static struct repli_counter_task *find_idle_task(struct counter_request *c, struct base_slice pkey)
 {
-    struct repli_counting_part *found = NULL;
-    for (size_t i = 0; i < c->part_count; i++) {
-        if (!c->parts[i].busy)
-            found = &c->parts[i];
-        else if (base_slice_equal(c->parts[i].pkey, pkey))
+    struct repli_counter_task *found = NULL;
+    for (size_t i = 0; i < c->task_count; i++) {
+        if (!c->tasks[i].busy)
+            found = &c->tasks[i];
+        else if (base_slice_equal(c->tasks[i].pkey, pkey))
             return NULL;
     }
     return found;
@@ -442,27 +444,28 @@ static void advance_request(struct repl *repl, struct counter_request *c)
     if (c->running) /* after a synchronous completion, the active loop continues */
         return;
     c->running = true;
-    while (c->left_count && !c->failed && !repl->closing) {
-        struct base_reader in = c->left;
+    while (c->remaining_count && !c->failed && !repl->closing) {
+        struct base_reader in = c->remaining;
         struct base_mutation m;
         bool read = base_mutation_decode(&in, &m);
         BASE_ASSERT(read); /* all were validated when the request started */
-        struct repli_counting_part *part = find_idle_part(c, m.pkey);
-        if (!part)
+        struct repli_counter_task *task = find_idle_task(c, m.pkey);
+        if (!task)
             break;
-        *part = (struct repli_counting_part){.request = c,
-                                             .timer.fired = part_fired,
-                                             .mutation = {c->left.p, (size_t)(in.p - c->left.p)},
-                                             .pkey = m.pkey,
-                                             .deadline_ns = repli_now(repl) + c->timeout_ns,
-                                             .busy = true};
-        c->left = in;
-        c->left_count--;
+        *task = (struct repli_counter_task){
+            .request = c,
+            .timer.fired = task_timer_fired,
+            .mutation = {c->remaining.p, (size_t)(in.p - c->remaining.p)},
+            .pkey = m.pkey,
+            .deadline_ns = repli_now(repl) + c->timeout_ns,
+            .busy = true};
+        c->remaining = in;
+        c->remaining_count--;
         c->in_flight++;
-        part_begin(repl, part);
+        start_task(repl, task);
     }
     c->running = false;
-    if (c->in_flight > 0 || (c->left_count && !c->failed))
+    if (c->in_flight > 0 || (c->remaining_count && !c->failed))
         return;
     if (c->failed)
         set_final_error(c);
@@ -507,14 +510,14 @@ static int validate_request(struct repl *repl, struct repl_write *write)
 static int retain_mutations(struct counter_request *c, const struct base_write *what)
 {
     struct base_buf copy;
-    c->left = base_reader(what->mutations);
+    c->remaining = base_reader(what->mutations);
     c->bytes = base_shared_acquire(what->bytes);
     if (c->bytes)
         return BASE_OK;
     base_buf_init_shared(&copy, SIZE_MAX / 2);
     if (base_buf_put_slice(&copy, what->mutations) != BASE_OK)
         return BASE_E_NOMEM;
-    c->left = base_reader(base_buf_view(&copy));
+    c->remaining = base_reader(base_buf_view(&copy));
     c->bytes = base_buf_share(&copy);
     return BASE_OK;
 }
@@ -522,20 +525,20 @@ static int retain_mutations(struct counter_request *c, const struct base_write *
 static struct counter_request *new_request(struct repl *repl, struct repl_write *write)
 {
     struct repli_counters *counters = repl->counters;
-    const size_t parts =
-        write->what.mutation_count < PARTS_MAX ? write->what.mutation_count : PARTS_MAX;
-    struct counter_request *c = calloc(1, sizeof *c + parts * sizeof c->parts[0]);
+    const size_t tasks =
+        write->what.mutation_count < TASKS_MAX ? write->what.mutation_count : TASKS_MAX;
+    struct counter_request *c = calloc(1, sizeof *c + tasks * sizeof c->tasks[0]);
     if (!c || retain_mutations(c, &write->what) != BASE_OK) {
         free(c);
         return NULL;
     }
     c->repl = repl;
     c->write = write;
-    c->left_count = write->what.mutation_count;
+    c->remaining_count = write->what.mutation_count;
     c->started_ns = repli_now(repl);
     c->timeout_ns = write->timeout_ns ? write->timeout_ns : repl->config.counter_timeout_ns;
     c->consistency = write->what.consistency;
-    c->part_count = parts;
+    c->task_count = tasks;
     c->next = counters->requests;
     if (c->next)
         c->next->prev = &c->next;
@@ -588,11 +591,11 @@ static void coordinator_close(struct repl *repl)
         return;
     while (counters->requests) {
         struct counter_request *c = counters->requests;
-        for (size_t i = 0; i < c->part_count; i++) {
-            repli_call_cancel(repl, &c->parts[i].call);
-            repli_timer_disarm(repl, &c->parts[i].timer);
-            if (c->parts[i].own)
-                c->parts[i].own->part = NULL;
+        for (size_t i = 0; i < c->task_count; i++) {
+            repli_call_cancel(repl, &c->tasks[i].call);
+            repli_timer_disarm(repl, &c->tasks[i].timer);
+            if (c->tasks[i].local_update)
+                c->tasks[i].local_update->task = NULL;
         }
         c->in_flight = 0;
         c->write->outcome.rc = base_err_set(&c->write->outcome.err, BASE_E_CLOSED,
@@ -604,7 +607,7 @@ static void coordinator_close(struct repl *repl)
     repl->counters = NULL;
 }
 
-const struct repli_subsystem repli_counter_coordinator_part = {
+const struct repli_subsystem repli_counter_coordinator_subsystem = {
     .open = coordinator_open,
     .close = coordinator_close,
 };

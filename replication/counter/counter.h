@@ -12,9 +12,9 @@ bool repli_is_counter_write(const struct repl *repl, const struct repl_write *wr
 /* Coordinates a client's counter write. Calls write->done, possibly before it returns. */
 void repli_counter_start(struct repl *repl, struct repl_write *write);
 
-extern const struct repli_subsystem repli_counter_coordinator_part;
+extern const struct repli_subsystem repli_counter_coordinator_subsystem;
 /* Handles COUNTER requests. It must be closed after the coordinator, which refers to its
  * updates. */
-extern const struct repli_subsystem repli_counter_leader_part;
+extern const struct repli_subsystem repli_counter_leader_subsystem;
 
 #endif

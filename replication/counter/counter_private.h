@@ -7,17 +7,17 @@
 #include "replication/counter/counter.h"
 
 struct base_mutation;
-struct repli_counting_part;
+struct repli_counter_task;
 
 /* The result of a counter update at its leader. */
 struct repli_counter_result {
     int rc;
     /* On failure, true if the update may still have been applied; false if it never will be. */
-    bool maybe;
+    bool maybe_applied;
     unsigned required, received, alive, failures; /* replica counts, as in repl_outcome */
     /* If not 0, the leader's uptime in µs. An older request may have been applied by its previous
      * process. */
-    uint64_t began_us;
+    uint64_t uptime_us;
     struct base_slice text;
 };
 
@@ -32,10 +32,10 @@ struct repli_counter_update {
     int consistency;
     uint64_t deadline_ns;
     size_t admitted;
-    /* The requester: a peer (`in`) or a local client (`part`). `part` becomes NULL if the client is
+    /* The requester: a peer (`in`) or a local client (`task`). `task` becomes NULL if the client is
      * answered first. */
     struct repl_inbound *in;
-    struct repli_counting_part *part;
+    struct repli_counter_task *task;
 };
 
 /* The leaders that have failed to apply an update, oldest first. */
@@ -55,13 +55,13 @@ BASE_MUST int repli_counter_find_leader(struct repl *repl, struct base_slice mut
                                         struct base_mutation *m, int *leader,
                                         struct repl_outcome *outcome);
 
-/* Applies a counter update with this node as its leader. Takes ownership of `addition` (from
+/* Applies a counter update with this node as its leader. Takes ownership of `update` (from
  * malloc) and its contents, even on failure. The result is reported by a reply to the peer or
  * through repli_counting_ended(), possibly before this function returns. */
-void repli_counter_lead(struct repl *repl, struct repli_counter_update *addition);
+void repli_counter_lead(struct repl *repl, struct repli_counter_update *update);
 /* Reports the result of one mutation to its coordinator, which retries it if that is safe and
  * useful, and otherwise continues or completes the request. */
-void repli_counting_ended(struct repl *repl, struct repli_counting_part *part,
-                          const struct repli_counter_result *how);
+void repli_counter_end_task(struct repl *repl, struct repli_counter_task *task,
+                            const struct repli_counter_result *result);
 
 #endif

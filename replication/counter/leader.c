@@ -33,8 +33,8 @@
 #include "ring/members.h"
 
 #define QUEUES 256u
-#define ADDITIONS_MAX 16384u /* queued or in progress */
-#define ROUND_MAX 256u       /* maximum updates in one round */
+#define UPDATES_MAX 16384u /* queued or in progress */
+#define ROUND_MAX 256u     /* maximum updates in one round */
 #define OP_COST 2048u
 #define SEEN_MAX 4096u
 
@@ -53,7 +53,7 @@ struct round {
     struct queue *queue;
     struct round *next, **prev;
     enum stage stage;
-    struct repli_counter_update *additions;
+    struct repli_counter_update *updates;
     struct base_mutation mutation; /* the merged updates; points into them or into the arena */
     size_t count;
     struct base_arena arena, scratch; /* `scratch` is for the store's thread */
@@ -62,9 +62,9 @@ struct round {
     int64_t truncated_us;
     bool durable;
     struct base_read cmd;
-    struct base_uuid host;
+    struct base_uuid counter_id;
     int64_t now;
-    struct base_buf made; /* the resulting mutation, with this node's shards */
+    struct base_buf shards; /* the resulting mutation, with this node's shards */
     struct base_shared *bytes;
     struct repl_write write;
 };
@@ -80,60 +80,60 @@ struct repli_counter_leader {
     struct queue queues[QUEUES];
     struct round *rounds;
     size_t count;
-    struct base_uuid host;
-    uint64_t began_ns;
-    bool counts;             /* `host` is valid; otherwise a new id is generated on demand */
+    struct base_uuid counter_id;
+    uint64_t started_ns;
+    bool has_counter_id;     /* `counter_id` is valid; otherwise a new id is generated on demand */
     struct ring_state *ring; /* the previous ring state, if it had pending ranges */
     uint64_t fence;
 };
 
 /* Completing updates. */
 
-static void free_addition(struct repl *repl, struct repli_counter_update *a)
+static void free_update(struct repl *repl, struct repli_counter_update *update)
 {
-    base_shared_release(a->bytes);
-    if (a->admitted)
-        repli_leave(repl, a->admitted);
-    free(a);
+    base_shared_release(update->bytes);
+    if (update->admitted)
+        repli_leave(repl, update->admitted);
+    free(update);
 }
 
-/* Replies to a COUNTER request. The detail of a failure is the u8 `maybe`, followed by the varints
- * required, received, alive, failures and began_us. */
+/* Replies to a COUNTER request. The detail of a failure is the u8 `maybe_applied`, followed by the
+ * varints required, received, alive, failures and began_us. */
 static void reply(struct repl *repl, struct repl_inbound *in,
-                  const struct repli_counter_result *how)
+                  const struct repli_counter_result *result)
 {
     uint8_t detail[1 + 5 * BASE_VARINT_LEN_MAX], *p = detail;
     char text[200];
-    if (how->rc == BASE_OK) {
+    if (result->rc == BASE_OK) {
         repli_reply(repl, in, (struct base_slice){0});
         return;
     }
-    *p++ = how->maybe;
-    p = base_put_varint(p, how->required);
-    p = base_put_varint(p, how->received);
-    p = base_put_varint(p, how->alive);
-    p = base_put_varint(p, how->failures);
-    p = base_put_varint(p, how->began_us);
-    size_t len = how->text.len < sizeof text ? how->text.len : sizeof text - 1;
+    *p++ = result->maybe_applied;
+    p = base_put_varint(p, result->required);
+    p = base_put_varint(p, result->received);
+    p = base_put_varint(p, result->alive);
+    p = base_put_varint(p, result->failures);
+    p = base_put_varint(p, result->uptime_us);
+    size_t len = result->text.len < sizeof text ? result->text.len : sizeof text - 1;
     if (len)
-        memcpy(text, how->text.data, len);
+        memcpy(text, result->text.data, len);
     text[len] = 0;
-    repli_reply_failure(repl, in, how->rc, base_slice(detail, (size_t)(p - detail)), text);
+    repli_reply_failure(repl, in, result->rc, base_slice(detail, (size_t)(p - detail)), text);
 }
 
 /* Frees the update and reports its result to the requester. */
-static void end_addition(struct repl *repl, struct repli_counter_update *a,
-                         const struct repli_counter_result *how)
+static void end_update(struct repl *repl, struct repli_counter_update *update,
+                       const struct repli_counter_result *result)
 {
-    struct repli_counting_part *part = a->part;
-    struct repl_inbound *in = a->in;
-    free_addition(repl, a);
+    struct repli_counter_task *task = update->task;
+    struct repl_inbound *in = update->in;
+    free_update(repl, update);
     if (in && repl->closing)
         repli_drop(repl, in);
     else if (in)
-        reply(repl, in, how);
-    else if (part)
-        repli_counting_ended(repl, part, how);
+        reply(repl, in, result);
+    else if (task)
+        repli_counter_end_task(repl, task, result);
 }
 
 static void free_round(struct round *r)
@@ -144,38 +144,40 @@ static void free_round(struct round *r)
     if (r->schema)
         base_schema_release(r->schema);
     base_shared_release(r->bytes);
-    base_buf_fini(&r->made);
+    base_buf_fini(&r->shards);
     base_arena_fini(&r->scratch);
     base_arena_fini(&r->arena);
     free(r);
 }
 
 /* Completes all updates of the round with the same result, and frees the round. */
-static void end_round(struct repl *repl, struct round *r, const struct repli_counter_result *how)
+static void end_round(struct repl *repl, struct round *r, const struct repli_counter_result *result)
 {
-    struct repli_counter_update *a = r->additions;
+    struct repli_counter_update *update = r->updates;
     repl->counter_leader->count -= r->count;
     if (r->queue->round == r)
         r->queue->round = NULL;
-    r->additions = NULL;
-    for (struct repli_counter_update *next; a; a = next) {
-        next = a->next;
-        end_addition(repl, a, how);
+    r->updates = NULL;
+    for (struct repli_counter_update *next; update; update = next) {
+        next = update->next;
+        end_update(repl, update, result);
     }
     free_round(r);
 }
 
-static void fail_round(struct repl *repl, struct round *r, int rc, bool maybe,
+static void fail_round(struct repl *repl, struct round *r, int rc, bool maybe_applied,
                        const struct base_err *err)
 {
-    const struct repli_counter_result how = {
-        .rc = rc, .maybe = maybe, .required = 1, .text = base_slice_str(base_err_text(err))};
-    end_round(repl, r, &how);
+    const struct repli_counter_result result = {.rc = rc,
+                                                .maybe_applied = maybe_applied,
+                                                .required = 1,
+                                                .text = base_slice_str(base_err_text(err))};
+    end_round(repl, r, &result);
 }
 
 /* Replication. */
 
-static void replicated(struct repl_write *write)
+static void replication_done(struct repl_write *write)
 {
     struct round *r = BASE_CONTAINER(write, struct round, write);
     const struct repl_outcome *o = &write->outcome;
@@ -190,22 +192,22 @@ static void replicated(struct repl_write *write)
     }
     /* The local store has the update, so it counts or eventually will. After a timeout it is
      * unknown whether other replicas have it. */
-    const struct repli_counter_result how = {.rc = o->rc,
-                                             .maybe = true,
-                                             .required = o->required,
-                                             .received = o->received,
-                                             .alive = o->alive,
-                                             .failures = o->failures,
-                                             .text = base_slice_str(o->err.text)};
-    end_round(r->repl, r, &how);
+    const struct repli_counter_result result = {.rc = o->rc,
+                                                .maybe_applied = true,
+                                                .required = o->required,
+                                                .received = o->received,
+                                                .alive = o->alive,
+                                                .failures = o->failures,
+                                                .text = base_slice_str(o->err.text)};
+    end_round(r->repl, r, &result);
 }
 
 /* Returns 15/16 of the time until the round's latest deadline, which leaves time for the reply. */
 static uint64_t time_left(const struct repl *repl, const struct round *r)
 {
     uint64_t now = repli_now(repl), until = 0;
-    for (const struct repli_counter_update *a = r->additions; a; a = a->next)
-        until = a->deadline_ns > until ? a->deadline_ns : until;
+    for (const struct repli_counter_update *update = r->updates; update; update = update->next)
+        until = update->deadline_ns > until ? update->deadline_ns : until;
     return until > now + 16 ? until - now - (until - now) / 16 : 1;
 }
 
@@ -213,27 +215,28 @@ static void replicate(struct repl *repl, struct round *r)
 {
     r->queue->round = NULL; /* the next round may start */
     r->write = (struct repl_write){
-        .what = {.mutations = base_buf_view(&r->made),
+        .what = {.mutations = base_buf_view(&r->shards),
                  .mutation_count = 1,
-                 .consistency = r->additions->consistency},
+                 .consistency = r->updates->consistency},
         .timeout_ns = time_left(repl, r),
-        .done = replicated,
+        .done = replication_done,
     };
-    r->bytes = base_buf_share(&r->made);
+    r->bytes = base_buf_share(&r->shards);
     r->write.what.bytes = r->bytes;
     repli_write_lead(repl, &r->write);
 }
 
 /* The read-modify-write cycle. */
 
-/* Adds the updates to the shards read from `source`, producing r->made. May block; uses only the
+/* Adds the updates to the shards read from `source`, producing r->shards. May block; uses only the
  * round's own memory. */
 static int add_to_shards(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
     struct round *r = BASE_CONTAINER(op, struct round, store_op);
-    base_buf_reset(&r->made);
+    base_buf_reset(&r->shards);
     base_arena_reset(&r->scratch);
-    return base_counters_add(&r->mutation, source, r->host, r->now, &r->scratch, &r->made, err);
+    return base_counters_add(&r->mutation, source, r->counter_id, r->now, &r->scratch, &r->shards,
+                             err);
 }
 
 static void store_op_done(struct repl_store_op *op);
@@ -251,10 +254,11 @@ static void store_op_init(struct round *r, enum repl_store_kind kind)
 static struct base_uuid get_counter_id(struct repl *repl)
 {
     struct repli_counter_leader *leader = repl->counter_leader;
-    if (!leader->counts)
-        repl->ports.random->ops->fill(repl->ports.random, leader->host.b, sizeof leader->host.b);
-    leader->counts = true;
-    return leader->host;
+    if (!leader->has_counter_id)
+        repl->ports.random->ops->fill(repl->ports.random, leader->counter_id.b,
+                                      sizeof leader->counter_id.b);
+    leader->has_counter_id = true;
+    return leader->counter_id;
 }
 
 static enum repl_answer submit_read(struct repl *repl, struct round *r)
@@ -262,7 +266,7 @@ static enum repl_answer submit_read(struct repl *repl, struct round *r)
     store_op_init(r, REPL_STORE_READ);
     r->stage = STAGE_READING;
     r->now = repl->ports.timestamp(repl->ports.ctx);
-    r->host = get_counter_id(repl);
+    r->counter_id = get_counter_id(repl);
     r->cmd.now_s = repli_now_s(repl);
     r->cmd.epoch = r->epoch = repl_epoch(repl);
     r->store_op.cmd = &r->cmd;
@@ -275,12 +279,12 @@ static enum repl_answer submit_write(struct repl *repl, struct round *r)
 {
     store_op_init(r, REPL_STORE_WRITE);
     r->stage = STAGE_WRITING;
-    r->store_op.rc = repli_stamp(repl, &r->made, r->epoch);
+    r->store_op.rc = repli_stamp(repl, &r->shards, r->epoch);
     if (r->store_op.rc != BASE_OK) {
         (void)base_err_no_memory(&r->store_op.err, "update a counter");
         return REPL_DONE;
     }
-    r->store_op.group = base_buf_view(&r->made);
+    r->store_op.group = base_buf_view(&r->shards);
     r->store_op.accepted_epoch = r->epoch;
     r->store_op.mutation_count = 1;
     r->store_op.durability = r->durable ? REPL_DURABLE_LOG : REPL_DURABLE_MEMORY;
@@ -295,8 +299,8 @@ static int check_round(struct repl *repl, struct round *r, struct repl_outcome *
     struct base_mutation m;
     int leader, rc = repli_write_check_allowed(repl, false, &outcome->err);
     if (rc == BASE_OK)
-        rc = repli_counter_find_leader(repl, r->additions->mutation, r->additions->consistency,
-                                       NULL, &m, &leader, outcome);
+        rc = repli_counter_find_leader(repl, r->updates->mutation, r->updates->consistency, NULL,
+                                       &m, &leader, outcome);
     if (rc != BASE_OK)
         return rc;
     if (!repli_is_self(repl, repl->ring->members[leader].host_id))
@@ -357,28 +361,29 @@ static enum repl_answer step(struct repl *repl, struct round *r)
 static struct repli_counter_update *dequeue_update(struct queue *queue,
                                                    struct repli_counter_update **at)
 {
-    struct repli_counter_update *a = *at;
-    *at = a->next;
+    struct repli_counter_update *update = *at;
+    *at = update->next;
     if (!*at)
         queue->end = at;
-    a->next = NULL;
-    return a;
+    update->next = NULL;
+    return update;
 }
 
 /* Fails an update whose deadline passed before it started. */
-static void expire(struct repl *repl, struct repli_counter_update *a)
+static void expire(struct repl *repl, struct repli_counter_update *update)
 {
-    const struct repli_counter_result how = {.rc = BASE_E_TIMEOUT, .required = 1};
+    const struct repli_counter_result result = {.rc = BASE_E_TIMEOUT, .required = 1};
     repl->counter_leader->count--;
-    repl->stats.messages_expired += a->in != NULL;
-    end_addition(repl, a, &how);
+    repl->stats.messages_expired += update->in != NULL;
+    end_update(repl, update, &result);
 }
 
-static bool can_merge(const struct repli_counter_update *a,
+static bool can_merge(const struct repli_counter_update *update,
                       const struct repli_counter_update *first)
 {
-    return a->only_adds && first->only_adds && a->consistency == first->consistency &&
-           base_uuid_equal(a->table_id, first->table_id) && base_slice_equal(a->pkey, first->pkey);
+    return update->only_adds && first->only_adds && update->consistency == first->consistency &&
+           base_uuid_equal(update->table_id, first->table_id) &&
+           base_slice_equal(update->pkey, first->pkey);
 }
 
 static int merge_updates(struct round *r)
@@ -388,8 +393,8 @@ static int merge_updates(struct round *r)
     size_t n = 0;
     if (!all)
         return BASE_E_NOMEM;
-    for (const struct repli_counter_update *a = r->additions; a; a = a->next) {
-        struct base_reader in = base_reader(a->mutation);
+    for (const struct repli_counter_update *update = r->updates; update; update = update->next) {
+        struct base_reader in = base_reader(update->mutation);
         if (!base_mutation_decode(&in, &all[n++]))
             return BASE_E_CORRUPT;
     }
@@ -408,8 +413,8 @@ static int fill_round(struct round *r, struct base_err *err)
     if (rc != BASE_OK)
         return base_err_set(err, rc, "counters: %s", base_err_words(rc));
     r->cmd = BASE_READ_INIT;
-    r->cmd.table_id = r->additions->table_id;
-    r->cmd.pkey = r->additions->pkey;
+    r->cmd.table_id = r->updates->table_id;
+    r->cmd.pkey = r->updates->pkey;
     return base_counters_slices(&r->arena, &r->mutation, &r->cmd.slices, err);
 }
 
@@ -425,10 +430,10 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
     struct repli_counter_leader *leader = repl->counter_leader;
     struct round *r = calloc(1, sizeof *r);
     if (!r) {
-        const struct repli_counter_result how = {
+        const struct repli_counter_result result = {
             .rc = BASE_E_NOMEM, .required = 1, .text = BASE_SLICE_LIT("out of memory")};
         leader->count--;
-        end_addition(repl, dequeue_update(queue, &queue->head), &how);
+        end_update(repl, dequeue_update(queue, &queue->head), &result);
         return NULL;
     }
     r->repl = repl;
@@ -440,16 +445,16 @@ static struct round *next_round(struct repl *repl, struct queue *queue)
     leader->rounds = r;
     base_arena_init(&r->arena);
     base_arena_init(&r->scratch);
-    base_buf_init_shared(&r->made, SIZE_MAX / 4);
-    r->additions = dequeue_update(queue, &queue->head);
+    base_buf_init_shared(&r->shards, SIZE_MAX / 4);
+    r->updates = dequeue_update(queue, &queue->head);
     r->count = 1;
-    struct repli_counter_update **end = &r->additions->next;
+    struct repli_counter_update **end = &r->updates->next;
     for (struct repli_counter_update **at = &queue->head; *at && r->count < ROUND_MAX;) {
-        if (can_merge(*at, r->additions)) {
+        if (can_merge(*at, r->updates)) {
             *end = dequeue_update(queue, at);
             end = &(*end)->next;
             r->count++;
-        } else if (base_slice_equal((*at)->pkey, r->additions->pkey)) {
+        } else if (base_slice_equal((*at)->pkey, r->updates->pkey)) {
             break;
         } else {
             at = &(*at)->next;
@@ -486,34 +491,34 @@ static void store_op_done(struct repl_store_op *op)
 
 /* Incoming requests. */
 
-void repli_counter_lead(struct repl *repl, struct repli_counter_update *a)
+void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
 {
     struct repli_counter_leader *leader = repl->counter_leader;
-    struct base_reader in = base_reader(a->mutation);
-    const size_t cost = a->mutation.len + OP_COST;
+    struct base_reader in = base_reader(update->mutation);
+    const size_t cost = update->mutation.len + OP_COST;
     struct base_mutation m;
-    struct repli_counter_result how = {.required = 1};
+    struct repli_counter_result result = {.required = 1};
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m)) {
-        how.rc = BASE_E_CORRUPT;
-        how.text = BASE_SLICE_LIT("the mutation is damaged, or more than one");
-    } else if (leader->count >= ADDITIONS_MAX || !repli_admit(repl, cost)) {
-        how.rc = BASE_E_OVERLOADED;
-        how.text = BASE_SLICE_LIT("too many requests are in flight on this node");
+        result.rc = BASE_E_CORRUPT;
+        result.text = BASE_SLICE_LIT("the mutation is damaged, or more than one");
+    } else if (leader->count >= UPDATES_MAX || !repli_admit(repl, cost)) {
+        result.rc = BASE_E_OVERLOADED;
+        result.text = BASE_SLICE_LIT("too many requests are in flight on this node");
     } else {
-        a->admitted = cost;
+        update->admitted = cost;
     }
-    if (how.rc != BASE_OK) {
-        end_addition(repl, a, &how);
+    if (result.rc != BASE_OK) {
+        end_update(repl, update, &result);
         return;
     }
-    a->table_id = m.table_id;
-    a->pkey = m.pkey;
-    a->only_adds = base_counters_only_add(&m);
-    a->next = NULL;
+    update->table_id = m.table_id;
+    update->pkey = m.pkey;
+    update->only_adds = base_counters_only_add(&m);
+    update->next = NULL;
     struct queue *queue = &leader->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUES];
     bool idle = !queue->head && !queue->round && !queue->running;
-    *queue->end = a;
-    queue->end = &a->next;
+    *queue->end = update;
+    queue->end = &update->next;
     leader->count++;
     if (idle)
         run_queue(repl, queue);
@@ -538,33 +543,33 @@ static bool was_seen(struct repli_counter_leader *leader, const struct base_mess
 static void handle_counter(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader body = base_reader(in->message.body);
-    struct repli_counter_result how = {.rc = BASE_E_STALE, .required = 1};
+    struct repli_counter_result result = {.rc = BASE_E_STALE, .required = 1};
     uint64_t generation;
     uint8_t level;
     if (!base_get_varint(&body, &generation) || !base_get_u8(&body, &level) ||
         !base_consistency_name(level)) {
-        how.rc = BASE_E_CORRUPT;
+        result.rc = BASE_E_CORRUPT;
     } else if (generation == repl->config.generation) {
         if (was_seen(repl->counter_leader, &in->message)) {
             repli_drop(repl, in); /* the original gets the reply */
             return;
         }
-        struct repli_counter_update *a = calloc(1, sizeof *a);
-        if (a) {
-            a->in = in;
-            a->consistency = level;
-            a->deadline_ns = in->deadline_ns;
-            a->mutation = base_slice(body.p, base_reader_left(&body));
-            repli_counter_lead(repl, a);
+        struct repli_counter_update *update = calloc(1, sizeof *update);
+        if (update) {
+            update->in = in;
+            update->consistency = level;
+            update->deadline_ns = in->deadline_ns;
+            update->mutation = base_slice(body.p, base_reader_left(&body));
+            repli_counter_lead(repl, update);
             return;
         }
-        how.rc = BASE_E_NOMEM;
+        result.rc = BASE_E_NOMEM;
     } else if (generation) { /* a previous process of this node may have received it */
-        how.maybe = true;
-        how.began_us = (repli_now(repl) - repl->counter_leader->began_ns) / 1000;
-        how.text = BASE_SLICE_LIT("the replica has restarted");
+        result.maybe_applied = true;
+        result.uptime_us = (repli_now(repl) - repl->counter_leader->started_ns) / 1000;
+        result.text = BASE_SLICE_LIT("the replica has restarted");
     }
-    reply(repl, in, &how);
+    reply(repl, in, &result);
 }
 
 /* The counter id. */
@@ -572,7 +577,7 @@ static void handle_counter(struct repl *repl, struct repl_inbound *in)
 struct base_uuid repl_counter_host(const struct repl *repl)
 {
     const struct repli_counter_leader *leader = repl->counter_leader;
-    return leader && leader->counts ? leader->host : (struct base_uuid){{0}};
+    return leader && leader->has_counter_id ? leader->counter_id : (struct base_uuid){{0}};
 }
 
 static bool is_acquiring(const struct ring_move *move, int member)
@@ -614,8 +619,8 @@ static void leader_on_epoch(struct repl *repl)
     if (!leader || repl->ring->fence == leader->fence)
         return;
     leader->fence = repl->ring->fence;
-    if (leader->counts && is_acquiring_new_range(repl, leader->ring))
-        leader->counts = false;
+    if (leader->has_counter_id && is_acquiring_new_range(repl, leader->ring))
+        leader->has_counter_id = false;
     if (leader->ring)
         ring_state_release(leader->ring);
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
@@ -625,7 +630,7 @@ static void leader_on_epoch(struct repl *repl)
  * counts, because the table that lost data is unknown if `scrub` has already cleared its fence. */
 static void leader_on_fences(struct repl *repl)
 {
-    repl->counter_leader->counts = false;
+    repl->counter_leader->has_counter_id = false;
 }
 
 /* Lifecycle. */
@@ -640,9 +645,9 @@ static int leader_open(struct repl *repl, struct base_err *err)
         return base_err_no_memory(err, "cluster: counters");
     for (size_t i = 0; i < QUEUES; i++)
         leader->queues[i].end = &leader->queues[i].head;
-    leader->began_ns = repli_now(repl);
-    leader->host = repl->config.counter_host;
-    leader->counts = !base_uuid_equal(leader->host, none);
+    leader->started_ns = repli_now(repl);
+    leader->counter_id = repl->config.counter_host;
+    leader->has_counter_id = !base_uuid_equal(leader->counter_id, none);
     leader->fence = repl->ring->fence;
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
     return BASE_OK;
@@ -662,7 +667,7 @@ static void leader_close(struct repl *repl)
     repl->counter_leader = NULL;
 }
 
-const struct repli_subsystem repli_counter_leader_part = {
+const struct repli_subsystem repli_counter_leader_subsystem = {
     .open = leader_open,
     .close = leader_close,
     .handle = handle_counter,

@@ -830,7 +830,7 @@ static void gossip_leave(struct repl *repl)
     }
 }
 
-const struct repli_subsystem repli_gossip_part = {
+const struct repli_subsystem repli_gossip_subsystem = {
     .open = gossip_open,
     .start = gossip_start,
     .drain = gossip_leave,

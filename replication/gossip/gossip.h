@@ -65,7 +65,7 @@ uint64_t repli_snitch_percentile_ns(const struct repl *repl, double fraction);
  * latency instead. */
 void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count);
 
-extern const struct repli_subsystem repli_snitch_part;
+extern const struct repli_subsystem repli_snitch_subsystem;
 
 /* Returns false after a start while this node may still learn of a TRUNCATE that it missed
  * (docs/decisions/0006-truncate-by-epoch.md). The node must acknowledge no write meanwhile, because
@@ -74,6 +74,6 @@ extern const struct repli_subsystem repli_snitch_part;
 bool repli_gossip_allows_writes(struct repl *repl);
 #define REPLI_CATCH_UP_POLL_NS UINT64_C(5000000)
 
-extern const struct repli_subsystem repli_gossip_part;
+extern const struct repli_subsystem repli_gossip_subsystem;
 
 #endif

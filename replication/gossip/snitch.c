@@ -271,7 +271,7 @@ void repli_snitch_sort(struct repl *repl, uint16_t *members, size_t count)
         sort_by_score(scores, members, count);
 }
 
-const struct repli_subsystem repli_snitch_part = {
+const struct repli_subsystem repli_snitch_subsystem = {
     .open = snitch_open,
     .close = snitch_close,
     .on_epoch = repli_snitch_on_epoch,

@@ -5,8 +5,8 @@
  *  1. Conditions are evaluated over the live rows at a single `now`. The check for whether the
  *     write is already applied uses all stored data, because the write may consist of tombstones.
  *  2. A row is examined only if the conditions or the mutation refer to it.
- *  3. `ours` is set only if all of the mutation's rows and deletions are stored with its timestamp.
- *     Another coordinator may have written the same data. */
+ *  3. `is_stored` is set only if all of the mutation's rows and deletions are stored with its
+ *     timestamp. Another coordinator may have written the same data. */
 #include "replication/lwt/evaluate.h"
 
 #include "base/row/condition.h"
@@ -57,11 +57,11 @@ static struct base_slice find_row(const struct base_condition_row *rows, size_t 
     return (struct base_slice){0};
 }
 
-static bool contains_mutation(const struct repli_evaluation *j,
+static bool contains_mutation(const struct repli_evaluation *evaluation,
                               const struct base_partition *partition,
                               const struct base_condition_row *rows, size_t count)
 {
-    struct base_reader reader = base_reader(j->mutation);
+    struct base_reader reader = base_reader(evaluation->mutation);
     struct base_mutation m;
     struct base_slice ckey, row;
     if (!base_mutation_decode(&reader, &m))
@@ -78,8 +78,8 @@ static bool contains_mutation(const struct repli_evaluation *j,
     return any;
 }
 
-bool repli_conditional_may_conflict(const struct base_table *table, const struct base_mutation *m,
-                                    int64_t newest_us, int64_t *since_us)
+bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
+                            int64_t newest_us, int64_t *since_us)
 {
     int64_t own_newest_us;
     (void)base_mutation_times(m, since_us, &own_newest_us); /* the mutation has been checked */
@@ -91,7 +91,7 @@ bool repli_conditional_may_conflict(const struct base_table *table, const struct
 /* Reading the rows. */
 
 struct rows {
-    struct repli_evaluation *j;
+    struct repli_evaluation *evaluation;
     struct base_condition_rows stored, live; /* `stored` excludes the static row */
     struct base_row_stats stats;
 };
@@ -101,26 +101,26 @@ struct rows {
 static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row,
                    struct base_slice *stored)
 {
-    const struct base_purge purge = {.now_s = r->j->now_s,
+    const struct base_purge purge = {.now_s = r->evaluation->now_s,
                                      .gc_before_s = INT64_MIN,
                                      .purgeable_ts = INT64_MIN,
                                      .live_only = true};
     struct base_buf live;
     struct base_slice key;
     bool is_live;
-    int rc = base_arena_copy(&r->j->arena, ckey, &key);
+    int rc = base_arena_copy(&r->evaluation->arena, ckey, &key);
     if (rc == BASE_OK)
-        rc = base_arena_copy(&r->j->arena, row, stored);
+        rc = base_arena_copy(&r->evaluation->arena, row, stored);
     if (rc == BASE_OK && !base_row_stats(row, &r->stats))
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return rc;
-    base_buf_init_in_arena(&live, &r->j->arena, SIZE_MAX / 4);
+    base_buf_init_in_arena(&live, &r->evaluation->arena, SIZE_MAX / 4);
     rc = base_row_purge(*stored, &purge, &live, NULL, &is_live);
     if (rc == BASE_OK && is_live && live.len)
-        rc = base_condition_rows_append(&r->live, &r->j->arena, key, base_buf_view(&live));
+        rc = base_condition_rows_append(&r->live, &r->evaluation->arena, key, base_buf_view(&live));
     if (rc == BASE_OK && key.len)
-        rc = base_condition_rows_append(&r->stored, &r->j->arena, key, *stored);
+        rc = base_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored);
     return rc;
 }
 
@@ -132,7 +132,7 @@ static int collect_rows(struct rows *r, struct base_source *source,
     int rc = source->ops->partition(source, partition, err);
     if (rc != BASE_OK || partition->pkey.len == 0)
         return rc;
-    r->j->newest_us = partition->deletion.ts;
+    r->evaluation->newest_us = partition->deletion.ts;
     if (partition->static_row.len) {
         rc = add_row(r, (struct base_slice){0}, partition->static_row, &copy);
         partition->static_row = copy;
@@ -143,29 +143,30 @@ static int collect_rows(struct rows *r, struct base_source *source,
             return rc;
         if (item.kind == BASE_ITEM_ROW)
             rc = add_row(r, item.ckey, item.row, &copy);
-        else if (item.before.ts > r->j->newest_us)
-            r->j->newest_us = item.before.ts;
+        else if (item.before.ts > r->evaluation->newest_us)
+            r->evaluation->newest_us = item.before.ts;
     }
     return rc == BASE_E_CORRUPT ? base_err_set(err, rc, "a condition: a damaged row")
                                 : base_err_no_memory(err, "a condition");
 }
 
-int repli_conditional_evaluate(struct repli_evaluation *j, struct base_source *source,
-                               struct base_err *err)
+int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,
+                       struct base_err *err)
 {
-    struct rows r = {.j = j, .stats = BASE_ROW_STATS_INIT};
+    struct rows r = {.evaluation = evaluation, .stats = BASE_ROW_STATS_INIT};
     struct base_partition partition = {.deletion = BASE_DELETION_NONE};
-    j->hold = j->ours = false;
-    base_buf_reset(&j->current);
-    base_arena_reset(&j->arena);
-    j->newest_us = BASE_TS_NONE;
+    evaluation->holds = evaluation->is_stored = false;
+    base_buf_reset(&evaluation->current);
+    base_arena_reset(&evaluation->arena);
+    evaluation->newest_us = BASE_TS_NONE;
     int rc = collect_rows(&r, source, &partition, err);
-    if (r.stats.ts_max > j->newest_us)
-        j->newest_us = r.stats.ts_max;
+    if (r.stats.ts_max > evaluation->newest_us)
+        evaluation->newest_us = r.stats.ts_max;
     if (rc == BASE_OK)
-        rc = base_conditions_evaluate(j->conditions, j->table, r.live.items, r.live.count, &j->hold,
-                                      &j->current, err);
-    if (rc == BASE_OK && !j->hold)
-        j->ours = contains_mutation(j, &partition, r.stored.items, r.stored.count);
+        rc = base_conditions_evaluate(evaluation->conditions, evaluation->table, r.live.items,
+                                      r.live.count, &evaluation->holds, &evaluation->current, err);
+    if (rc == BASE_OK && !evaluation->holds)
+        evaluation->is_stored =
+            contains_mutation(evaluation, &partition, r.stored.items, r.stored.count);
     return rc;
 }

@@ -15,21 +15,21 @@ struct repli_evaluation {
     struct base_slice conditions, mutation; /* already validated */
     const struct base_table *table;
     int64_t now_s;
-    bool hold;
-    bool ours;         /* the conditions are false, but the mutation itself is already stored */
+    bool holds;
+    bool is_stored;    /* the conditions are false, but the mutation itself is already stored */
     int64_t newest_us; /* greatest timestamp in the data read, or BASE_TS_NONE */
     struct base_buf current;
     struct base_arena arena;
 };
-/* Evaluates the conditions and sets j->hold, j->ours, j->newest_us and j->current. `source` must
+/* Evaluates the conditions and sets `holds`, `is_stored`, `newest_us` and `current`. `source` must
  * yield the rows selected by base_conditions_slices(), including tombstones. May block, so it must
  * not run on the event loop. */
-BASE_MUST int repli_conditional_evaluate(struct repli_evaluation *j, struct base_source *source,
-                                         struct base_err *err);
+BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,
+                                 struct base_err *err);
 
 /* Returns true if `m` extends a list, or may overwrite data at or after its own timestamps, given
  * that the newest timestamp in its rows is `newest_us`. Sets *since_us for the summary. */
-bool repli_conditional_may_conflict(const struct base_table *table, const struct base_mutation *m,
-                                    int64_t newest_us, int64_t *since_us);
+bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
+                            int64_t newest_us, int64_t *since_us);
 
 #endif

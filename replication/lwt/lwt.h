@@ -8,9 +8,9 @@ struct repl_write;
 
 /* Coordinates a client's conditional write. Passes it to Paxos unless a single replica decides.
  * Calls write->done, possibly before it returns. */
-void repli_conditional_start(struct repl *repl, struct repl_write *write);
+void repli_lwt_start(struct repl *repl, struct repl_write *write);
 
 /* Handles WRITE_IF requests. */
-extern const struct repli_subsystem repli_lwt_part;
+extern const struct repli_subsystem repli_lwt_subsystem;
 
 #endif

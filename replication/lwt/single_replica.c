@@ -55,8 +55,8 @@ struct condition {
     struct base_slice conditions, mutation;
     uint64_t deadline_ns, epoch; /* epoch: on arrival; Paxos may have taken over since */
     struct repli_wait wait;      /* waits for earlier Paxos decisions */
-    /* nothing: the mutation is empty, so the request only evaluates its conditions */
-    bool durable, nothing;
+    /* is_read_only: the mutation is empty, so the request only evaluates its conditions */
+    bool durable, is_read_only;
     struct base_schema *schema; /* keeps the table definition alive */
     struct base_read cmd;
     struct repli_evaluation evaluation;
@@ -89,11 +89,10 @@ struct past_result {         /* the result of an applied or rejected request */
     uint32_t generation;
     uint64_t id;
     bool refused;
-    uint64_t sum; /* checksum of the mutation as it was written */
+    uint64_t checksum; /* checksum of the mutation as it was written */
 };
 struct repli_lwt {
-    struct past_result
-        past_result[RESULTS_MAX]; /* recent results, hashed by sender and message id */
+    struct past_result results[RESULTS_MAX]; /* recent results, hashed by sender and message id */
     struct queue queues[QUEUES];
     size_t count;
     struct client *clients;
@@ -115,36 +114,37 @@ static int evaluate_conditions(struct repl_store_op *op, struct base_source *sou
                                struct base_err *err)
 {
     struct condition *c = BASE_CONTAINER(op, struct condition, store_op);
-    return repli_conditional_evaluate(&c->evaluation, source, err);
+    return repli_lwt_evaluate(&c->evaluation, source, err);
 }
 
 static struct past_result *result_slot(struct repl *repl, const struct base_message *message)
 {
-    return &repl->lwt->past_result[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
+    return &repl->lwt->results[(base_get_le64(message->sender.b) ^ message->id) % RESULTS_MAX];
 }
 
 /* Records the request's result for duplicate detection (invariant 4). */
 static void record_result(struct repl *repl, const struct condition *c, bool refused)
 {
-    struct past_result j = {.refused = refused};
-    j.sum = base_checksum(c->mutation.data, c->mutation.len);
+    struct past_result result = {.refused = refused};
+    result.checksum = base_checksum(c->mutation.data, c->mutation.len);
     if (!c->in) {
-        repl->lwt->past_result[j.sum % RESULTS_MAX] = j;
+        repl->lwt->results[result.checksum % RESULTS_MAX] = result;
         return;
     }
-    j.sender = c->in->message.sender;
-    j.generation = c->in->message.generation;
-    j.id = c->in->message.id;
-    *result_slot(repl, &c->in->message) = j;
+    result.sender = c->in->message.sender;
+    result.generation = c->in->message.generation;
+    result.id = c->in->message.id;
+    *result_slot(repl, &c->in->message) = result;
 }
 
 /* Returns the recorded result if the message is a known duplicate, otherwise NULL. */
 static const struct past_result *find_past_result(struct repl *repl, const struct condition *c)
 {
-    const struct past_result *j = c->in ? result_slot(repl, &c->in->message) : NULL;
-    return j && j->id == c->in->message.id && j->generation == c->in->message.generation &&
-                   base_uuid_equal(j->sender, c->in->message.sender)
-               ? j
+    const struct past_result *result = c->in ? result_slot(repl, &c->in->message) : NULL;
+    return result && result->id == c->in->message.id &&
+                   result->generation == c->in->message.generation &&
+                   base_uuid_equal(result->sender, c->in->message.sender)
+               ? result
                : NULL;
 }
 
@@ -152,12 +152,12 @@ static const struct past_result *find_past_result(struct repl *repl, const struc
  * writer's result has been evicted, because the writer may have been this request. */
 static int identify_writer(struct repl *repl, struct condition *c)
 {
-    const struct past_result *all = repl->lwt->past_result;
-    const uint64_t sum = base_checksum(c->mutation.data, c->mutation.len);
+    const struct past_result *all = repl->lwt->results;
+    const uint64_t checksum = base_checksum(c->mutation.data, c->mutation.len);
     if (!c->in)
         return BASE_OK;
     for (size_t i = 0; i < RESULTS_MAX; i++)
-        if (all[i].sum == sum && !all[i].refused)
+        if (all[i].checksum == checksum && !all[i].refused)
             return BASE_OK;
     return base_err_set(&c->store_op.err, BASE_E_INTERNAL,
                         "an identical write is stored, which may or may not be this one");
@@ -295,7 +295,7 @@ static enum repl_answer start_condition(struct repl *repl, struct condition *c)
         rc = base_err_set(&c->store_op.err, BASE_E_CLOSED, "this node closes");
     else if (c->wait.is_late)
         rc = base_err_set(&c->store_op.err, BASE_E_STALE, "this replica lacks what was decided");
-    c->wait = (struct repli_wait){.go_on = resume_after_wait};
+    c->wait = (struct repli_wait){.resume = resume_after_wait};
     if (rc == BASE_OK && BASE_UNLIKELY(repl->undecided) &&
         repl->decisions->read_waits(repl, &c->cmd, &c->wait))
         return REPL_PENDING;
@@ -310,11 +310,11 @@ static enum repl_answer write_or_end(struct repl *repl, struct condition *c, int
 {
     if (rc == BASE_OK && c->epoch < repl->ring->fence)
         rc = base_err_set(&c->store_op.err, BASE_E_STALE, "owners have changed meanwhile");
-    if (rc == BASE_OK && c->evaluation.hold)
+    if (rc == BASE_OK && c->evaluation.holds)
         return submit_write(repl, c);
-    if (rc == BASE_OK && c->evaluation.ours)
+    if (rc == BASE_OK && c->evaluation.is_stored)
         rc = identify_writer(repl, c);
-    condition_end(repl, c, rc, false, rc != BASE_OK && c->evaluation.ours);
+    condition_end(repl, c, rc, false, rc != BASE_OK && c->evaluation.is_stored);
     return REPL_DONE;
 }
 
@@ -327,13 +327,13 @@ static enum repl_answer step(struct repl *repl, struct condition *c)
     case STAGE_WAITING:
         return start_condition(repl, c);
     case STAGE_READING:
-        if (rc == BASE_OK && c->nothing) {
-            condition_end(repl, c, rc, c->evaluation.hold, false);
+        if (rc == BASE_OK && c->is_read_only) {
+            condition_end(repl, c, rc, c->evaluation.holds, false);
             return REPL_DONE;
         }
-        if (rc != BASE_OK || !c->evaluation.hold ||
-            !repli_conditional_may_conflict(c->evaluation.table, &c->decoded,
-                                            c->evaluation.newest_us, &c->since_us))
+        if (rc != BASE_OK || !c->evaluation.holds ||
+            !repli_lwt_may_conflict(c->evaluation.table, &c->decoded, c->evaluation.newest_us,
+                                    &c->since_us))
             return write_or_end(repl, c, rc);
         rc = base_overwrite_find_slices(&c->decoded, 1, &c->arena, &c->cmd.slices);
         return rc == BASE_OK ? submit_read(repl, c, STAGE_RAISING) : write_or_end(repl, c, rc);
@@ -399,7 +399,7 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
     if (*rc != BASE_OK)
         return false;
     c->durable = keyspace->durable_writes;
-    c->nothing = base_mutation_is_empty(&m);
+    c->is_read_only = base_mutation_is_empty(&m);
     c->decoded = m;
     c->epoch = repl_epoch(repl);
     c->schema = base_schema_acquire(repl->schema);
@@ -500,7 +500,7 @@ static void client_free(struct repl *repl, struct client *client)
     free(client);
 }
 
-static void client_answer(struct repl *repl, struct client *client, int rc)
+static void complete_client(struct repl *repl, struct client *client, int rc)
 {
     struct repl_write *write = client->write;
     BASE_ASSERT(write);
@@ -592,7 +592,7 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
                 verdict->maybe_written ? "the row may have been written: read it to know"
                                        : "nothing was written");
         }
-        client_answer(repl, client, code);
+        complete_client(repl, client, code);
     }
     client_free(repl, client);
 }
@@ -608,15 +608,15 @@ static bool decode_response(struct base_slice body, struct verdict *verdict)
 }
 
 static void client_call_done(struct repl *repl, struct repli_call *call, int rc,
-                             const struct base_message *answer)
+                             const struct base_message *response)
 {
     struct client *client = BASE_CONTAINER(call, struct client, call);
     struct verdict verdict = {.rc = rc};
     struct base_slice detail = {0};
-    if (answer && rc != BASE_OK) {
-        (void)repli_failure_get(answer, &detail, &verdict.text);
+    if (response && rc != BASE_OK) {
+        (void)repli_failure_get(response, &detail, &verdict.text);
         verdict.maybe_written = detail.len != 1 || detail.data[0] != 0;
-    } else if (rc == BASE_OK && !decode_response(answer->body, &verdict)) {
+    } else if (rc == BASE_OK && !decode_response(response->body, &verdict)) {
         verdict = (struct verdict){.rc = BASE_E_CORRUPT, .maybe_written = true};
     } else if (rc == BASE_E_UNAVAILABLE) {
         verdict.text = BASE_SLICE_LIT("it was not reached");
@@ -633,12 +633,12 @@ static void client_timed_out(struct repl *repl, struct repli_timer *timer)
                        "still be, and repeating the statement would find it: read it to know");
     client->write->outcome.alive = 1;
     /* The local replica continues with the request and frees `client` when it completes. */
-    client_answer(repl, client, BASE_E_TIMEOUT);
+    complete_client(repl, client, BASE_E_TIMEOUT);
 }
 
 /* Returns the member index of the partition's only replica. Otherwise returns -1, and either sets
- * *agreed because the write needs Paxos, or sets *rc and the write's outcome to an error. */
-static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bool *agreed)
+ * *needs_paxos because the write needs Paxos, or sets *rc and the write's outcome to an error. */
+static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bool *needs_paxos)
 {
     struct base_reader reader = base_reader(write->what.mutations);
     struct base_mutation m;
@@ -663,8 +663,8 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
         return -1;
     }
     const struct ring_range *range = ring_placement_find(placement, base_token_get(m.pkey.data));
-    *agreed = placement->rf_total > 1 || range->move || table->options.transactional;
-    if (*agreed)
+    *needs_paxos = placement->rf_total > 1 || range->move || table->options.transactional;
+    if (*needs_paxos)
         return -1;
     *rc = base_conditions_check(write->what.condition, table, err);
     if (*rc != BASE_OK)
@@ -686,7 +686,7 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
 
 static struct client *new_client(struct repl *repl, struct repl_write *write)
 {
-    struct repli_lwt *part = repl->lwt;
+    struct repli_lwt *lwt = repl->lwt;
     struct client *client =
         malloc(sizeof *client + write->what.condition.len + write->what.mutations.len);
     if (!client)
@@ -700,11 +700,11 @@ static struct client *new_client(struct repl *repl, struct repl_write *write)
     client->write = write;
     client->started_ns = repli_now(repl);
     client->timer.fired = client_timed_out;
-    client->next = part->clients;
+    client->next = lwt->clients;
     if (client->next)
         client->next->prev = &client->next;
-    client->prev = &part->clients;
-    part->clients = client;
+    client->prev = &lwt->clients;
+    lwt->clients = client;
     return client;
 }
 
@@ -753,12 +753,12 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
     size_t cost = write->what.condition.len + write->what.mutations.len + OP_COST;
     const uint64_t timeout_ns = deadline_ns - repli_now(repl);
     struct client *client = NULL;
-    bool admitted = false, agreed = false;
+    bool admitted = false, needs_paxos = false;
     int replica = -1, rc = repli_write_check_allowed(repl, true, err);
     write->outcome.write_type = REPL_WRITE_CAS;
     if (rc == BASE_OK)
-        replica = find_replica(repl, write, &rc, &agreed);
-    if (rc == BASE_OK && agreed) {
+        replica = find_replica(repl, write, &rc, &needs_paxos);
+    if (rc == BASE_OK && needs_paxos) {
         repl->decisions->start(repl, write);
         return;
     }
@@ -792,7 +792,7 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
     }
 }
 
-void repli_conditional_start(struct repl *repl, struct repl_write *write)
+void repli_lwt_start(struct repl *repl, struct repl_write *write)
 {
     repli_write_reset_outcome(write);
     begin_client(repl, write,
@@ -815,25 +815,25 @@ static int lwt_open(struct repl *repl, struct base_err *err)
 /* No store operation is pending at this point, so all queues are empty. */
 static void lwt_close(struct repl *repl)
 {
-    struct repli_lwt *part = repl->lwt;
-    if (!part)
+    struct repli_lwt *lwt = repl->lwt;
+    if (!lwt)
         return;
-    BASE_ASSERT(part->count == 0);
-    while (part->clients) {
-        struct client *client = part->clients;
+    BASE_ASSERT(lwt->count == 0);
+    while (lwt->clients) {
+        struct client *client = lwt->clients;
         if (client->write) {
             (void)base_err_set(
                 &client->write->outcome.err, BASE_E_CLOSED,
                 "conditional write: this node closes; the row may have been written");
-            client_answer(repl, client, BASE_E_CLOSED);
+            complete_client(repl, client, BASE_E_CLOSED);
         }
         client_free(repl, client);
     }
-    free(part);
+    free(lwt);
     repl->lwt = NULL;
 }
 
-const struct repli_subsystem repli_lwt_part = {
+const struct repli_subsystem repli_lwt_subsystem = {
     .open = lwt_open,
     .close = lwt_close,
     .handle = handle_write_if,

@@ -750,7 +750,7 @@ static void coordinator_only_on_peer_epoch(struct repl *repl, struct base_uuid w
         repli_coordinator_only_behind(repl, epoch);
 }
 
-const struct repli_subsystem repli_coordinator_only_part = {
+const struct repli_subsystem repli_coordinator_only_subsystem = {
     .open = coordinator_only_open,
     .start = coordinator_only_start,
     .close = coordinator_only_close,

@@ -227,7 +227,7 @@ static void divergence_close(struct repl *repl)
     repl->divergence = NULL;
 }
 
-const struct repli_subsystem repli_divergence_part = {
+const struct repli_subsystem repli_divergence_subsystem = {
     .open = divergence_open,
     .close = divergence_close,
     .on_alive = divergence_on_alive,

@@ -802,7 +802,7 @@ static void join_close(struct repl *repl)
     repl->join = NULL;
 }
 
-const struct repli_subsystem repli_join_part = {
+const struct repli_subsystem repli_join_subsystem = {
     .open = join_open,
     .start = join_start,
     .close = join_close,

@@ -295,7 +295,7 @@ static void locator_close(struct repl *repl)
     repl->locator = NULL;
 }
 
-const struct repli_subsystem repli_locator_part = {
+const struct repli_subsystem repli_locator_subsystem = {
     .open = locator_open,
     .start = locator_schedule,
     .close = locator_close,

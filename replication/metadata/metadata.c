@@ -565,7 +565,7 @@ static void metadata_on_peer_epoch(struct repl *repl, struct base_uuid who, uint
     repli_freshness_update(repl);
 }
 
-const struct repli_subsystem repli_metadata_part = {
+const struct repli_subsystem repli_metadata_subsystem = {
     .open = metadata_open,
     .start = metadata_start,
     .close = metadata_close,

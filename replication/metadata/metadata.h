@@ -94,13 +94,13 @@ const char *repli_coordinator_only_stage_text(const struct repl *repl);
 /* Returns the member's last reported liveness, or false if `host_id` is not a member. */
 bool repli_coordinator_only_is_alive(const struct repl *repl, struct base_uuid host_id);
 
-extern const struct repli_subsystem repli_coordinator_only_part;
+extern const struct repli_subsystem repli_coordinator_only_subsystem;
 
-extern const struct repli_subsystem repli_metadata_part;
+extern const struct repli_subsystem repli_metadata_subsystem;
 
-extern const struct repli_subsystem repli_join_part;
-extern const struct repli_subsystem repli_locator_part;
-extern const struct repli_subsystem repli_reachability_part;
-extern const struct repli_subsystem repli_divergence_part;
+extern const struct repli_subsystem repli_join_subsystem;
+extern const struct repli_subsystem repli_locator_subsystem;
+extern const struct repli_subsystem repli_reachability_subsystem;
+extern const struct repli_subsystem repli_divergence_subsystem;
 
 #endif

@@ -259,7 +259,7 @@ static void reachability_close(struct repl *repl)
     repl->reachability = NULL;
 }
 
-const struct repli_subsystem repli_reachability_part = {
+const struct repli_subsystem repli_reachability_subsystem = {
     .open = reachability_open,
     .close = reachability_close,
     .handle = reachability_handle,

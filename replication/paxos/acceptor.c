@@ -260,10 +260,10 @@ static int next_command(struct repl *repl, struct repli_paxos_request *request, 
         return rows_command(repl, request, err);
     /* The page of a lightweight transaction has covered the rows of its mutation. */
     int64_t since_us;
-    request->reading_summary = request->needs_summary && request->promise.agreed &&
-                               (request->has_reads || repli_conditional_may_conflict(
-                                                          request->table, &request->footprint,
-                                                          request->promise.newest_us, &since_us));
+    request->reading_summary =
+        request->needs_summary && request->promise.agreed &&
+        (request->has_reads || repli_lwt_may_conflict(request->table, &request->footprint,
+                                                      request->promise.newest_us, &since_us));
     request->needs_summary = false;
     if (request->reading_summary)
         return rows_command(repl, request, err);

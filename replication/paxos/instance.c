@@ -101,7 +101,7 @@ void repli_instance_wake(struct repl *repl, struct repli_instance *i)
     i->reads = NULL;
     for (struct repli_wait *next; reads; reads = next) {
         next = reads->next;
-        reads->go_on(repl, reads);
+        reads->resume(repl, reads);
     }
 }
 

@@ -144,7 +144,7 @@ static void paxos_close(struct repl *repl)
     part->unloaded = NULL;
     for (struct repli_wait *next; waits; waits = next) {
         next = waits->next;
-        waits->go_on(repl, waits);
+        waits->resume(repl, waits);
     }
     repli_paxos_free_instances(repl);
     repl->decisions = NULL;
@@ -154,7 +154,7 @@ static void paxos_close(struct repl *repl)
     repl->paxos = NULL;
 }
 
-const struct repli_subsystem repli_paxos_part = {
+const struct repli_subsystem repli_paxos_subsystem = {
     .open = paxos_open,
     .start = paxos_start,
     .is_idle = paxos_idle,

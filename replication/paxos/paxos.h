@@ -5,6 +5,6 @@
 
 #include "replication/core/subsystem.h"
 
-extern const struct repli_subsystem repli_paxos_part;
+extern const struct repli_subsystem repli_paxos_subsystem;
 
 #endif

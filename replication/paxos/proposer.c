@@ -414,11 +414,11 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     base_buf_init(&j.current, SIZE_MAX / 2);
     int rc = repli_round_rows(&p->round, &p->arena, 0, &options, &source, &err);
     if (rc == BASE_OK) {
-        rc = repli_conditional_evaluate(&j, source, &err);
+        rc = repli_lwt_evaluate(&j, source, &err);
         source->ops->close(source);
     }
-    const bool proposes = j.hold && !nothing, waits = proposes && !promised && rc == BASE_OK;
-    p->holds = j.hold;
+    const bool proposes = j.holds && !nothing, waits = proposes && !promised && rc == BASE_OK;
+    p->holds = j.holds;
     if (rc == BASE_OK && proposes && promised && !p->unsure)
         rc = make_value(repl, p, &mutation, &err);
     if (rc != BASE_OK) {
@@ -436,7 +436,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     } else if (promised && p->unsure && !nothing) {
         seal_outcome(repl, p);
     } else if (!proposes) {
-        respond_with_result(repl, p, j.hold, base_buf_view(&j.current));
+        respond_with_result(repl, p, j.holds, base_buf_view(&j.current));
     }
     base_arena_fini(&j.arena);
     base_buf_fini(&j.current);

@@ -267,7 +267,7 @@ static void loaded(struct repl *repl, struct load *load)
         part->unloaded = NULL;
         for (struct repli_wait *next; waits; waits = next) {
             next = waits->next;
-            waits->go_on(repl, waits);
+            waits->resume(repl, waits);
         }
     } else if (!repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN,

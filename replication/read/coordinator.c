@@ -313,8 +313,8 @@ static bool await_liveness(struct read_state *s)
     if (!s->unavailable_ns || now - s->unavailable_ns >= LIVENESS_WAIT_NS ||
         now + 2 * AGAIN_NS >= s->deadline_ns)
         return false;
-    REPLI_EACH_PART(s->repl, part, await_liveness)
-    pending |= part->await_liveness(s->repl, s->unavailable_ns);
+    REPLI_EACH_SUBSYSTEM(s->repl, subsystem, await_liveness)
+    pending |= subsystem->await_liveness(s->repl, s->unavailable_ns);
     return pending;
 }
 
@@ -693,7 +693,7 @@ static void reads_heard_epoch(struct repl *repl, struct base_uuid who, uint64_t 
         repl->reads->heard_epoch = epoch;
 }
 
-const struct repli_subsystem repli_reads_part = {
+const struct repli_subsystem repli_reads_subsystem = {
     .open = reads_open,
     .close = reads_close,
     .handle = reads_handle,

@@ -18,6 +18,6 @@ uint64_t repli_stream_throttle_until_ns(const struct repl *repl);
 /* Charges `bytes`, which are being sent now, to the streaming throttle. */
 void repli_stream_throttle_charge(struct repl *repl, uint64_t bytes);
 
-extern const struct repli_subsystem repli_reads_part;
+extern const struct repli_subsystem repli_reads_subsystem;
 
 #endif

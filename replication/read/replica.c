@@ -358,7 +358,7 @@ static void paxos_wait_done(struct repl *repl, struct repli_wait *wait);
 /* Starts the read unless it has to wait for Paxos (invariant 5). Returns the same as go_on(). */
 static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
 {
-    r->wait = (struct repli_wait){.go_on = paxos_wait_done};
+    r->wait = (struct repli_wait){.resume = paxos_wait_done};
     /* A coordinator that retries after CLOSED would otherwise wait for a subsystem that is gone. */
     if (repl->closing && r->rc == BASE_OK)
         r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node closes");

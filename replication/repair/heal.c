@@ -342,7 +342,7 @@ static void heal_close(struct repl *repl)
     repl->heal = NULL;
 }
 
-const struct repli_subsystem repli_heal_part = {
+const struct repli_subsystem repli_heal_subsystem = {
     .open = heal_open,
     .close = heal_close,
     .on_epoch = heal_on_epoch,

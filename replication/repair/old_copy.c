@@ -235,7 +235,7 @@ static void close_part(struct repl *repl)
     repl->old_copy = NULL;
 }
 
-const struct repli_subsystem repli_old_copy_part = {
+const struct repli_subsystem repli_old_copy_subsystem = {
     .open = open_part,
     .start = start_part,
     .on_epoch = check_ring,

@@ -35,7 +35,7 @@ static void repairs_close(struct repl *repl)
     repl->repairs = NULL;
 }
 
-const struct repli_subsystem repli_repairs_part = {
+const struct repli_subsystem repli_repairs_subsystem = {
     .open = repairs_open,
     .start = repairs_follow,
     .drain = repairs_drain,

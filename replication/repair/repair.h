@@ -5,8 +5,8 @@
 
 #include "replication/core/subsystem.h"
 
-extern const struct repli_subsystem repli_repairs_part;
-extern const struct repli_subsystem repli_heal_part; /* heal.c */
-extern const struct repli_subsystem repli_old_copy_part;
+extern const struct repli_subsystem repli_repairs_subsystem;
+extern const struct repli_subsystem repli_heal_subsystem; /* heal.c */
+extern const struct repli_subsystem repli_old_copy_subsystem;
 
 #endif

@@ -61,7 +61,7 @@ size_t repl_streams_get(const struct repl *repl, struct repl_stream *out, size_t
     return repl->streaming ? count + repli_blocks_out_get(repl, out + count, max - count) : 0;
 }
 
-const struct repli_subsystem repli_streaming_part = {
+const struct repli_subsystem repli_streaming_subsystem = {
     .open = streaming_open,
     .start = streaming_on_epoch,
     .on_epoch = streaming_on_epoch,

@@ -6,6 +6,6 @@
 
 struct repl;
 
-extern const struct repli_subsystem repli_streaming_part;
+extern const struct repli_subsystem repli_streaming_subsystem;
 
 #endif

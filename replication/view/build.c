@@ -43,11 +43,11 @@ struct repli_view_build {
     struct repl_write write;
     struct repl *repl;
     struct repli_timer timer;
-    struct view_state *view_state;
-    bool scanned, busy;
+    struct view_state *states;
+    bool loaded, busy;
     uint64_t saved_ns;
     /* The token range being built. */
-    struct view_state *at; /* its view, or NULL if there is no current range */
+    struct view_state *current; /* its view, or NULL if there is no current range */
     int64_t after, upto;
     struct base_view_scan scan;
     bool end;
@@ -65,27 +65,27 @@ static void schedule_step(struct repl *repl, uint64_t after_ns)
 }
 
 static struct view_state *find_view_state(struct repli_view_build *b, struct base_uuid id,
-                                          bool make)
+                                          bool create)
 {
-    struct view_state *k = b->view_state;
-    while (k && !base_uuid_equal(k->id, id))
-        k = k->next;
-    if (k || !make)
-        return k;
-    k = calloc(1, sizeof *k);
-    if (k) {
-        k->id = id;
-        k->next = b->view_state;
-        b->view_state = k;
+    struct view_state *state = b->states;
+    while (state && !base_uuid_equal(state->id, id))
+        state = state->next;
+    if (state || !create)
+        return state;
+    state = calloc(1, sizeof *state);
+    if (state) {
+        state->id = id;
+        state->next = b->states;
+        b->states = state;
     }
-    return k;
+    return state;
 }
 
 static void drop_range(struct repli_view_build *b)
 {
     base_view_scan_fini(&b->scan);
     b->scan = (struct base_view_scan){0};
-    b->at = NULL;
+    b->current = NULL;
 }
 
 static void op_init(struct repli_view_build *b, enum repl_store_kind kind,
@@ -101,12 +101,12 @@ static void op_init(struct repli_view_build *b, enum repl_store_kind kind,
 
 static int take_progress(void *ctx, struct base_uuid view_id, struct repl_view_progress *progress)
 {
-    struct view_state *k = find_view_state(ctx, view_id, true);
-    if (!k)
+    struct view_state *state = find_view_state(ctx, view_id, true);
+    if (!state)
         return BASE_E_NOMEM;
-    repl_view_progress_fini(&k->progress);
-    k->progress = *progress;
-    k->saved = true;
+    repl_view_progress_fini(&state->progress);
+    state->progress = *progress;
+    state->saved = true;
     *progress = (struct repl_view_progress){0};
     return BASE_OK;
 }
@@ -119,23 +119,23 @@ static int read_progress(struct repl_store_op *op, struct base_source *source, s
     return repl_view_progress_read(source, b->cmd.now_s, take_progress, b, err);
 }
 
-static void scanned(struct repl *repl)
+static void finish_load(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
     b->busy = false;
-    b->scanned = b->store_op.rc == BASE_OK;
-    schedule_step(repl, b->scanned ? 0 : RETRY_NS);
+    b->loaded = b->store_op.rc == BASE_OK;
+    schedule_step(repl, b->loaded ? 0 : RETRY_NS);
 }
 
-static void scan_done(struct repl_store_op *op)
+static void load_done(struct repl_store_op *op)
 {
-    scanned(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
+    finish_load(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
 }
 
-static void scan(struct repl *repl)
+static void load_progress(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
-    op_init(b, REPL_STORE_READ, scan_done);
+    op_init(b, REPL_STORE_READ, load_done);
     b->cmd = BASE_READ_INIT;
     b->cmd.table_id = repl_views_table_id;
     b->cmd.slices = base_slices_all;
@@ -144,12 +144,12 @@ static void scan(struct repl *repl)
     b->store_op.cmd = &b->cmd;
     b->store_op.consume = read_progress;
     if (repli_store_submit(repl, &b->store_op) == REPL_DONE)
-        scanned(repl);
+        finish_load(repl);
 }
 
 /* Saving progress. */
 
-static void saved(struct repl *repl)
+static void finish_save(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
     b->busy = false;
@@ -161,19 +161,19 @@ static void saved(struct repl *repl)
 
 static void save_done(struct repl_store_op *op)
 {
-    saved(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
+    finish_save(BASE_CONTAINER(op, struct repli_view_build, store_op)->repl);
 }
 
-/* Saves the view's progress, or deletes it if `gone` is set because the view was dropped. */
-static void save(struct repl *repl, struct view_state *k, bool gone)
+/* Saves the view's progress, or deletes it if the view was dropped. */
+static void save_progress(struct repl *repl, struct view_state *state, bool is_dropped)
 {
     struct repli_view_build *b = repl->view_build;
     int64_t ts_us = repli_take_sequence(repl);
     base_buf_reset(&b->out);
-    int rc = gone ? repl_view_progress_delete(&b->out, k->id, ts_us, repli_now_s(repl))
-                  : repl_view_progress_put(&b->out, k->id, &k->progress, ts_us);
+    int rc = is_dropped ? repl_view_progress_delete(&b->out, state->id, ts_us, repli_now_s(repl))
+                        : repl_view_progress_put(&b->out, state->id, &state->progress, ts_us);
     b->saved_ns = repli_now(repl);
-    k->saved = true;
+    state->saved = true;
     if (rc != BASE_OK) {
         schedule_step(repl, RETRY_NS);
         return;
@@ -184,7 +184,7 @@ static void save(struct repl *repl, struct view_state *k, bool gone)
     b->store_op.durability = REPL_DURABLE_LOG;
     b->store_op.timeout_ns = repl->config.write_timeout_ns;
     if (repli_store_submit(repl, &b->store_op) == REPL_DONE)
-        saved(repl);
+        finish_save(repl);
 }
 
 /* Building one page. */
@@ -192,7 +192,7 @@ static void save(struct repl *repl, struct view_state *k, bool gone)
 static void finish_page(struct repl *repl, bool written)
 {
     struct repli_view_build *b = repl->view_build;
-    struct view_state *k = b->at;
+    struct view_state *state = b->current;
     b->busy = false;
     base_schema_release(b->schema);
     b->schema = NULL;
@@ -204,10 +204,10 @@ static void finish_page(struct repl *repl, bool written)
     }
     /* Unless the range is complete, exclude the current partition, which is unfinished. */
     int64_t upto = b->end ? b->upto : base_token_get(b->scan.pkey.data) - 1;
-    k->progress.rows += b->scan.rows;
+    state->progress.rows += b->scan.rows;
     b->scan.rows = 0;
-    k->saved = false;
-    if (upto > b->after && repl_view_progress_add(&k->progress, b->after, upto) != BASE_OK)
+    state->saved = false;
+    if (upto > b->after && repl_view_progress_add(&state->progress, b->after, upto) != BASE_OK)
         b->end = false; /* out of memory; try again */
     if (b->end)
         drop_range(b);
@@ -281,7 +281,7 @@ static void begin_page(struct repl *repl, const struct base_table *view)
 /* Finds a range that this node has yet to build for the view and makes it the current range.
  * Returns false if there is none. Reports changes of the build status to the view_built port. */
 static bool find_unbuilt_range(struct repl *repl, const struct base_table *view,
-                               struct view_state *k)
+                               struct view_state *state)
 {
     struct repli_view_build *b = repl->view_build;
     const struct ring_placement *placement =
@@ -290,21 +290,21 @@ static bool find_unbuilt_range(struct repl *repl, const struct base_table *view,
     if (!bounds)
         return false;
     size_t count = ring_placement_read(placement, repl->config.host_id, bounds);
-    repl_view_progress_keep(&k->progress, bounds, count);
-    bool found = repl_view_progress_next(&k->progress, bounds, count, &b->after, &b->upto);
+    repl_view_progress_keep(&state->progress, bounds, count);
+    bool found = repl_view_progress_next(&state->progress, bounds, count, &b->after, &b->upto);
     if (found)
-        b->at = k;
-    if (k->progress.done != !found || !k->reported) {
-        k->saved &= k->progress.done == !found;
-        k->progress.done = !found;
-        k->reported = true;
+        b->current = state;
+    if (state->progress.done != !found || !state->reported) {
+        state->saved &= state->progress.done == !found;
+        state->progress.done = !found;
+        state->reported = true;
         if (repl->ports.view_built)
-            repl->ports.view_built(repl->ports.ctx, k->id, !found);
-        if (!found && !k->saved)
+            repl->ports.view_built(repl->ports.ctx, state->id, !found);
+        if (!found && !state->saved)
             base_logf(repl->ports.log, BASE_LOG_INFO,
                       "materialized view %.*s.%.*s is built here: %llu rows seen",
                       BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
-                      (unsigned long long)k->progress.rows);
+                      (unsigned long long)state->progress.rows);
     }
     free(bounds);
     return found;
@@ -318,35 +318,36 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
     (void)timer;
     if (b->busy || repl->closing || repl->draining || repli_self(repl) < 0)
         return;
-    if (!b->scanned) {
-        scan(repl);
+    if (!b->loaded) {
+        load_progress(repl);
         return;
     }
-    for (struct view_state **at = &b->view_state, *k; (k = *at) != NULL;) {
-        if (base_schema_table_by_id(repl->schema, k->id)) {
-            at = &k->next;
+    for (struct view_state **at = &b->states, *state; (state = *at) != NULL;) {
+        if (base_schema_table_by_id(repl->schema, state->id)) {
+            at = &state->next;
             continue;
         }
-        if (b->at == k)
+        if (b->current == state)
             drop_range(b);
-        *at = k->next;
-        save(repl, k, true);
-        repl_view_progress_fini(&k->progress);
-        free(k);
+        *at = state->next;
+        save_progress(repl, state, true);
+        repl_view_progress_fini(&state->progress);
+        free(state);
         return;
     }
-    const struct base_table *view = b->at ? base_schema_table_by_id(repl->schema, b->at->id) : NULL;
-    if (view && !b->at->saved && repli_now(repl) - b->saved_ns >= SAVE_NS) {
-        save(repl, b->at, false);
+    const struct base_table *view =
+        b->current ? base_schema_table_by_id(repl->schema, b->current->id) : NULL;
+    if (view && !b->current->saved && repli_now(repl) - b->saved_ns >= SAVE_NS) {
+        save_progress(repl, b->current, false);
         return;
     }
     for (size_t i = 0; !view && repl->schema->view_count && i < repl->schema->table_count; i++) {
         const struct base_table *table = repl->schema->tables_by_id[i];
-        struct view_state *k = table->view ? find_view_state(b, table->id, true) : NULL;
-        if (k && find_unbuilt_range(repl, table, k))
+        struct view_state *state = table->view ? find_view_state(b, table->id, true) : NULL;
+        if (state && find_unbuilt_range(repl, table, state))
             view = table;
-        if (k && !view && !k->saved) {
-            save(repl, k, false);
+        if (state && !view && !state->saved) {
+            save_progress(repl, state, false);
             return;
         }
     }
@@ -362,8 +363,9 @@ void repl_views_each(const struct repl *repl,
                      void *ctx)
 {
     const struct repli_view_build *b = repl->view_build;
-    for (const struct view_state *k = b && b->scanned ? b->view_state : NULL; k; k = k->next)
-        each(ctx, k->id, &k->progress);
+    for (const struct view_state *state = b && b->loaded ? b->states : NULL; state;
+         state = state->next)
+        each(ctx, state->id, &state->progress);
 }
 
 /* Subsystem lifecycle. */
@@ -390,7 +392,7 @@ static void build_on_epoch(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
     if (b && !repli_is_coordinator_only(repl) && repl->started &&
-        (repl->schema->view_count || b->view_state)) {
+        (repl->schema->view_count || b->states)) {
         if (!b->busy) /* ownership may have changed */
             drop_range(b);
         schedule_step(repl, 0);
@@ -406,11 +408,11 @@ static void build_close(struct repl *repl)
         return;
     repli_timer_disarm(repl, &b->timer);
     drop_range(b);
-    while (b->view_state) {
-        struct view_state *k = b->view_state;
-        b->view_state = k->next;
-        repl_view_progress_fini(&k->progress);
-        free(k);
+    while (b->states) {
+        struct view_state *state = b->states;
+        b->states = state->next;
+        repl_view_progress_fini(&state->progress);
+        free(state);
     }
     if (b->schema)
         base_schema_release(b->schema);
@@ -419,7 +421,7 @@ static void build_close(struct repl *repl)
     repl->view_build = NULL;
 }
 
-const struct repli_subsystem repli_view_build_part = {
+const struct repli_subsystem repli_view_build_subsystem = {
     .open = build_open,
     .start = build_start,
     .close = build_close,

@@ -40,7 +40,7 @@
 /* A write's entry in the FIFO queue of one partition hash slot. Only the first may run. */
 struct queue_entry {
     struct view_write *write;
-    struct queue_entry *behind;
+    struct queue_entry *next;
     size_t slot;
 };
 struct write_queue {
@@ -58,11 +58,11 @@ struct view_write {
     size_t queue_entry_count;
     size_t ahead; /* queues in which another write precedes it */
     bool writing;
-    size_t ours, ours_at; /* count and offset of the local view mutations in `group` */
+    size_t local_count, local_offset; /* count and offset of the local view mutations in `group` */
     struct base_read cmd;
     struct base_view_writer updates;
     struct base_buf updates_bytes, group;
-    struct repli_deferred *kept;
+    struct repli_deferred *batchlog_entry;
     uint8_t head[REPLI_BATCH_HEAD];
     int64_t deferred_us; /* from repli_date_view_updates */
 };
@@ -129,7 +129,7 @@ static void delivery_free(struct delivery *d)
     free(d);
 }
 
-static void delivered(struct repl_write *write)
+static void delivery_done(struct repl_write *write)
 {
     struct delivery *d = BASE_CONTAINER(write, struct delivery, write);
     if (write->outcome.rc == BASE_OK) /* otherwise the batchlog entry is replayed */
@@ -141,13 +141,13 @@ static void delivered(struct repl_write *write)
  * cause recursion. */
 static void deliver_next(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_view_writes *part = repl->view_writes;
-    struct delivery *d = part->deliveries;
+    struct repli_view_writes *views = repl->view_writes;
+    struct delivery *d = views->deliveries;
     if (!d)
         return;
-    part->deliveries = d->next;
+    views->deliveries = d->next;
     if (!d->next)
-        part->deliveries_end = &part->deliveries;
+        views->deliveries_end = &views->deliveries;
     else
         repli_timer_arm_after(repl, timer, 0);
     if (d->deferred_us && !repli_may_replay(repl, &d->write, d->deferred_us))
@@ -158,7 +158,7 @@ static void deliver_next(struct repl *repl, struct repli_timer *timer)
 
 static void deliver(struct repl *repl, struct view_write *w)
 {
-    struct repli_view_writes *part = repl->view_writes;
+    struct repli_view_writes *views = repl->view_writes;
     struct delivery *d = is_first_live_replica(repl, w->partitions) ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return; /* another replica or batchlog replay sends the updates */
@@ -172,11 +172,11 @@ static void deliver(struct repl *repl, struct view_write *w)
     d->write.what.mutations = base_buf_view(&d->mutations);
     d->write.what.mutation_count = w->updates.count;
     d->write.what.consistency = BASE_CL_ONE;
-    d->write.done = delivered;
-    *part->deliveries_end = d;
-    part->deliveries_end = &d->next;
-    if (!repli_timer_is_armed(&part->timer))
-        repli_timer_arm_after(repl, &part->timer, 0);
+    d->write.done = delivery_done;
+    *views->deliveries_end = d;
+    views->deliveries_end = &d->next;
+    if (!repli_timer_is_armed(&views->timer))
+        repli_timer_arm_after(repl, &views->timer, 0);
 }
 
 /* The stages of a write. */
@@ -221,7 +221,7 @@ static enum repl_answer read_partition(struct repl *repl, struct view_write *w)
 /* Appends the batchlog entry for the view updates to w->group. Its id is the digest of the updates.
  * If that entry is already stored, this write is a duplicate and shares it. If it is still being
  * written, it may yet fail, so this write uses a random id. */
-static int put_record(struct repl *repl, struct view_write *w)
+static int put_batchlog_entry(struct repl *repl, struct view_write *w)
 {
     struct base_slice updates = base_buf_view(&w->updates_bytes);
     base_digest(updates.data, updates.len, w->head);
@@ -234,7 +234,8 @@ static int put_record(struct repl *repl, struct view_write *w)
         repli_batch_time_put(repl, w->head);
     if (w->deferred_us)
         base_put_le64(w->head + REPLI_BATCH_ID_LEN, (uint64_t)w->deferred_us);
-    return repli_batchlog_put(repl, w->head, w->updates.count, updates, &w->group, &w->kept);
+    return repli_batchlog_put(repl, w->head, w->updates.count, updates, &w->group,
+                              &w->batchlog_entry);
 }
 
 /* Appends the view updates that this node owns to w->group. */
@@ -243,7 +244,7 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
     struct base_reader in = base_reader(base_buf_view(&w->updates_bytes));
     struct base_mutation m;
     int rc = BASE_OK;
-    w->ours_at = w->group.len;
+    w->local_offset = w->group.len;
     for (const uint8_t *at = in.p;
          rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m); at = in.p) {
         const struct base_table *view = base_schema_table_by_id(repl->schema, m.table_id);
@@ -251,7 +252,7 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
                                  base_token_get(m.pkey.data)))
             continue;
         rc = base_buf_put(&w->group, at, (size_t)(in.p - at));
-        w->ours++;
+        w->local_count++;
     }
     return rc;
 }
@@ -264,7 +265,8 @@ static enum repl_answer submit_group(struct repl *repl, struct view_write *w,
     w->store_op.views_known = true;
     w->store_op.group = group;
     w->store_op.accepted_epoch = outer->accepted_epoch;
-    w->store_op.mutation_count = outer->mutation_count + (w->kept != NULL) + w->ours;
+    w->store_op.mutation_count =
+        outer->mutation_count + (w->batchlog_entry != NULL) + w->local_count;
     w->store_op.durability = outer->durability;
     w->store_op.timeout_ns = outer->timeout_ns;
     return repli_store_submit(repl, &w->store_op);
@@ -281,7 +283,7 @@ static enum repl_answer write_all(struct repl *repl, struct view_write *w)
         rc = base_buf_reserve(&w->group, w->outer->group.len + 2 * w->updates_bytes.len +
                                              REPLI_BATCH_RECORD_OVERHEAD);
     if (rc == BASE_OK)
-        rc = put_record(repl, w);
+        rc = put_batchlog_entry(repl, w);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&w->group, w->outer->group);
     if (rc == BASE_OK)
@@ -297,26 +299,26 @@ static enum repl_answer write_all(struct repl *repl, struct view_write *w)
  * table or view of the group had been dropped. */
 static enum repl_answer write_without_local_updates(struct repl *repl, struct view_write *w)
 {
-    w->ours = 0;
-    w->group.len = w->ours_at;
+    w->local_count = 0;
+    w->group.len = w->local_offset;
     return submit_group(repl, w, base_buf_view(&w->group));
 }
 
 /* Advances the write until a store operation is pending (PENDING) or the write has ended (DONE). */
 static enum repl_answer advance_write(struct repl *repl, struct view_write *w)
 {
-    enum repl_answer answer = REPL_DONE;
-    while (answer == REPL_DONE) {
-        if (w->store_op.rc == BASE_E_NOTFOUND && w->ours) {
-            answer = write_without_local_updates(repl, w);
+    enum repl_answer status = REPL_DONE;
+    while (status == REPL_DONE) {
+        if (w->store_op.rc == BASE_E_NOTFOUND && w->local_count) {
+            status = write_without_local_updates(repl, w);
             continue;
         }
         if (w->store_op.rc != BASE_OK || w->writing)
             return REPL_DONE;
         w->at = w->at ? w->at->next : w->partitions;
-        answer = w->at ? read_partition(repl, w) : write_all(repl, w);
+        status = w->at ? read_partition(repl, w) : write_all(repl, w);
     }
-    return answer;
+    return status;
 }
 
 static void view_write_free(struct view_write *w)
@@ -329,7 +331,7 @@ static void view_write_free(struct view_write *w)
 }
 
 /* Joins the queues of all the write's partitions at once, which prevents deadlock. */
-static int join_queues(struct repli_view_writes *part, struct view_write *w)
+static int join_queues(struct repli_view_writes *views, struct view_write *w)
 {
     size_t count = 0;
     for (const struct base_view_partition *p = w->partitions; p; p = p->next)
@@ -338,31 +340,31 @@ static int join_queues(struct repli_view_writes *part, struct view_write *w)
     if (!w->queue_entries)
         return BASE_E_NOMEM;
     for (const struct base_view_partition *p = w->partitions; p; p = p->next) {
-        struct write_queue *write_queue = &part->queues[p->slot];
+        struct write_queue *write_queue = &views->queues[p->slot];
         if (write_queue->first && write_queue->last->write == w)
             continue; /* two of its partitions share a slot */
         struct queue_entry *queue_entry = &w->queue_entries[w->queue_entry_count++];
         *queue_entry = (struct queue_entry){.write = w, .slot = p->slot};
         w->ahead += write_queue->first != NULL;
-        *(write_queue->first ? &write_queue->last->behind : &write_queue->first) = queue_entry;
+        *(write_queue->first ? &write_queue->last->next : &write_queue->first) = queue_entry;
         write_queue->last = queue_entry;
     }
-    part->count++;
+    views->count++;
     return BASE_OK;
 }
 
-static void leave_queues(struct repli_view_writes *part, struct view_write *w)
+static void leave_queues(struct repli_view_writes *views, struct view_write *w)
 {
     for (size_t i = 0; i < w->queue_entry_count; i++) {
-        struct queue_entry *behind = w->queue_entries[i].behind;
-        BASE_ASSERT(part->queues[w->queue_entries[i].slot].first == &w->queue_entries[i]);
-        part->queues[w->queue_entries[i].slot].first = behind;
-        if (!behind || --behind->write->ahead > 0)
+        struct queue_entry *next = w->queue_entries[i].next;
+        BASE_ASSERT(views->queues[w->queue_entries[i].slot].first == &w->queue_entries[i]);
+        views->queues[w->queue_entries[i].slot].first = next;
+        if (!next || --next->write->ahead > 0)
             continue;
-        *part->ready_end = behind->write;
-        part->ready_end = &behind->write->next_ready;
+        *views->ready_end = next->write;
+        views->ready_end = &next->write->next_ready;
     }
-    part->count--;
+    views->count--;
 }
 
 /* Copies the result to the original write, releases the queues, starts sending the view updates and
@@ -378,10 +380,11 @@ static void finish_write(struct repl *repl, struct view_write *w)
      * sender keep it as a hint. */
     if (rc == BASE_E_CORRUPT && !w->writing)
         w->outer->rc = w->outer->err.code = BASE_E_UNAVAILABLE;
-    if (w->kept && w->ours == w->updates.count && w->outer->durability != REPL_DURABLE_MEMORY)
-        repli_batchlog_applied(repl, w->kept);
-    if (w->kept)
-        repli_batchlog_written(repl, w->kept, rc);
+    if (w->batchlog_entry && w->local_count == w->updates.count &&
+        w->outer->durability != REPL_DURABLE_MEMORY)
+        repli_batchlog_applied(repl, w->batchlog_entry);
+    if (w->batchlog_entry)
+        repli_batchlog_written(repl, w->batchlog_entry, rc);
     if (rc == BASE_OK && w->updates.count)
         deliver(repl, w);
     view_write_free(w);
@@ -389,12 +392,12 @@ static void finish_write(struct repl *repl, struct view_write *w)
 
 static void run_ready(struct repl *repl)
 {
-    struct repli_view_writes *part = repl->view_writes;
-    for (struct view_write *w; (w = part->ready) != NULL;) {
+    struct repli_view_writes *views = repl->view_writes;
+    for (struct view_write *w; (w = views->ready) != NULL;) {
         struct repl_store_op *outer = w->outer;
-        part->ready = w->next_ready;
-        if (!part->ready)
-            part->ready_end = &part->ready;
+        views->ready = w->next_ready;
+        if (!views->ready)
+            views->ready_end = &views->ready;
         if (advance_write(repl, w) == REPL_PENDING)
             continue;
         finish_write(repl, w);
@@ -491,40 +494,40 @@ static enum repl_answer submit_with_views(struct repl *repl, struct repl_store_o
 
 static int updates_open(struct repl *repl, struct base_err *err)
 {
-    struct repli_view_writes *part = calloc(1, sizeof *part);
-    if (!part)
+    struct repli_view_writes *views = calloc(1, sizeof *views);
+    if (!views)
         return base_err_no_memory(err, "cluster: materialized views");
-    part->ready_end = &part->ready;
-    part->deliveries_end = &part->deliveries;
-    part->timer.fired = deliver_next;
-    repl->view_writes = part;
+    views->ready_end = &views->ready;
+    views->deliveries_end = &views->deliveries;
+    views->timer.fired = deliver_next;
+    repl->view_writes = views;
     repl->views_submit = submit_with_views;
     return BASE_OK;
 }
 
 static bool updates_are_idle(const struct repl *repl)
 {
-    const struct repli_view_writes *part = repl->view_writes;
-    return part->count == 0 && !part->deliveries;
+    const struct repli_view_writes *views = repl->view_writes;
+    return views->count == 0 && !views->deliveries;
 }
 
 /* No store operation is pending at this point, so no write is queued or running. */
 static void updates_close(struct repl *repl)
 {
-    struct repli_view_writes *part = repl->view_writes;
-    if (!part)
+    struct repli_view_writes *views = repl->view_writes;
+    if (!views)
         return;
-    BASE_ASSERT(part->count == 0);
-    repli_timer_disarm(repl, &part->timer);
-    for (struct delivery *d; (d = part->deliveries) != NULL;) { /* their batchlog entries remain */
-        part->deliveries = d->next;
+    BASE_ASSERT(views->count == 0);
+    repli_timer_disarm(repl, &views->timer);
+    for (struct delivery *d; (d = views->deliveries) != NULL;) { /* their batchlog entries remain */
+        views->deliveries = d->next;
         delivery_free(d);
     }
-    free(part);
+    free(views);
     repl->view_writes = NULL;
 }
 
-const struct repli_subsystem repli_view_updates_part = {
+const struct repli_subsystem repli_view_updates_subsystem = {
     .open = updates_open,
     .is_idle = updates_are_idle,
     .close = updates_close,

@@ -5,7 +5,7 @@
 #include "replication/core/subsystem.h"
 
 /* Intercepts the store's writes through repl->views_submit. It has no verbs of its own. */
-extern const struct repli_subsystem repli_view_updates_part;
-extern const struct repli_subsystem repli_view_build_part;
+extern const struct repli_subsystem repli_view_updates_subsystem;
+extern const struct repli_subsystem repli_view_build_subsystem;
 
 #endif

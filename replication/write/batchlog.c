@@ -586,7 +586,7 @@ static void batchlog_close(struct repl *repl)
     repl->batchlog = NULL;
 }
 
-const struct repli_subsystem repli_batchlog_part = {
+const struct repli_subsystem repli_batchlog_subsystem = {
     .open = batchlog_open,
     .start = batchlog_start,
     .close = batchlog_close,

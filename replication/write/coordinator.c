@@ -718,8 +718,9 @@ static void replan_fired(struct repl *repl, struct repli_timer *timer)
             repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
         const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
         if (op->write && op->outdated && !is_due && repli_is_coordinator_only(repl)) {
-            REPLI_EACH_PART(repl, part, await_liveness)
-            (void)part->await_liveness(repl, repli_now(repl)); /* the reply carries the epoch */
+            REPLI_EACH_SUBSYSTEM(repl, subsystem, await_liveness)
+            (void)subsystem->await_liveness(repl,
+                                            repli_now(repl)); /* the reply carries the epoch */
             repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
         }
         if (!op->write || !op->outdated || !is_due) {
@@ -834,7 +835,7 @@ static bool writes_idle(const struct repl *repl)
     return !repli_batchlog_has_pending_removals(repl);
 }
 
-const struct repli_subsystem repli_writes_part = {
+const struct repli_subsystem repli_writes_subsystem = {
     .open = writes_open,
     .drain = writes_drain,
     .is_idle = writes_idle,

@@ -790,7 +790,7 @@ bool repl_hints_enabled(const struct repl *repl)
     return repl->config.hinted_handoff_enabled;
 }
 
-const struct repli_subsystem repli_hints_part = {
+const struct repli_subsystem repli_hints_subsystem = {
     .open = hints_open,
     .start = hints_start,
     .close = hints_close,

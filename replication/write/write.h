@@ -63,10 +63,10 @@ void repli_hint_put(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
 void repli_hints_get(const struct repl *repl, struct base_uuid host_id, uint64_t *bytes,
                      uint64_t *count);
 
-extern const struct repli_subsystem repli_hints_part;
+extern const struct repli_subsystem repli_hints_subsystem;
 
-extern const struct repli_subsystem repli_batchlog_part;
+extern const struct repli_subsystem repli_batchlog_subsystem;
 
-extern const struct repli_subsystem repli_writes_part;
+extern const struct repli_subsystem repli_writes_subsystem;
 
 #endif

@@ -23,14 +23,14 @@ static inline void by_hand_init(struct repl *repl, struct ring_state *state, siz
     repl->config.rack = base_slice_str(rack);
     repl->ring = ring_state_acquire(state);
     repl->now_ns = 1000;
-    ck_ok(repli_snitch_part.open(repl, &err), err);
-    ck_ok(repli_gossip_part.open(repl, &err), err);
+    ck_ok(repli_snitch_subsystem.open(repl, &err), err);
+    ck_ok(repli_gossip_subsystem.open(repl, &err), err);
 }
 
 static inline void by_hand_fini(struct repl *repl)
 {
-    repli_gossip_part.close(repl);
-    repli_snitch_part.close(repl);
+    repli_gossip_subsystem.close(repl);
+    repli_snitch_subsystem.close(repl);
     ring_state_release(repl->ring);
 }
 
