@@ -61,9 +61,6 @@ enum base_log_part {
 #undef X
         BASE_LOG_PART_COUNT
 };
-/* The loggers of the directories that are about to be renamed. */
-#define BASE_LOG_OF_node_native BASE_LOG_OF_server_native
-#define BASE_LOG_OF_node_share BASE_LOG_OF_node_ipc
 #ifndef BASE_LOG_MODULE
 #define BASE_LOG_MODULE root
 #endif
