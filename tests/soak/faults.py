@@ -6,10 +6,9 @@ import shutil
 import subprocess
 import time
 
-from cluster_fixture import TIMEOUT, wait_until
+from fixture import FAKETIME, TIMEOUT, wait_until
 
 DISK_SIZE = "1g"
-FAKETIME = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 REPLICATION = {"class": "NetworkTopologyStrategy", "dc1": 3, "dc2": 2}
 
 

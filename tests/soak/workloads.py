@@ -7,7 +7,7 @@ import collections
 import itertools
 import threading
 
-from cluster_fixture import wait_until
+from fixture import wait_until
 
 
 class Violation(Exception):

@@ -17,7 +17,6 @@ tests_sql_sql_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_sql_sql_test_LDADD = libbase.la $(SQLITE_LIBS) $(CHECK_LIBS)
 tests_sql_sql_test_DEPENDENCIES = libbase.la ringlet.so
 EXTRA_DIST += \
-	tests/sql/apsw_venv \
 	tests/sql/cases \
 	tests/sql/conformance \
 	tests/sql/documentation \

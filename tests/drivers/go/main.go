@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"reflect"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,6 +29,9 @@ func connect(ks string) (*gocql.Session, error) {
 		hosts = "127.0.0.1"
 	}
 	cluster := gocql.NewCluster(strings.Split(hosts, ",")...)
+	if port, err := strconv.Atoi(os.Getenv("CASS_PORT")); err == nil {
+		cluster.Port = port
+	}
 	cluster.Timeout, cluster.ConnectTimeout = 180*time.Second, 180*time.Second
 	cluster.Consistency = gocql.LocalQuorum
 	cluster.Keyspace = ks

@@ -12,7 +12,8 @@ const { types } = cassandra;
 const contactPoints = (process.env.CASS_HOSTS || '127.0.0.1').split(',');
 const timeoutMs = 180000; // ends a test that hangs; long enough for a slow machine
 const options = { contactPoints, localDataCenter: process.env.CASS_DC || 'datacenter1',
-  socketOptions: { connectTimeout: timeoutMs, readTimeout: timeoutMs }, protocolOptions: { maxSchemaAgreementWaitSeconds: timeoutMs / 1000 } };
+  socketOptions: { connectTimeout: timeoutMs, readTimeout: timeoutMs },
+  protocolOptions: { port: Number(process.env.CASS_PORT || 9042), maxSchemaAgreementWaitSeconds: timeoutMs / 1000 } };
 const client = new cassandra.Client(options);
 const execute = (query, params, opts) => client.execute(query, params, opts);
 const K = 'node_driver_test';

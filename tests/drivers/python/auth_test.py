@@ -1,6 +1,6 @@
-"""Tests PasswordAuthenticator with a real driver, against a separate node on 127.0.0.8.
+"""Tests PasswordAuthenticator with a real driver, against a separate node that uses the default ports of ADDRESS.
 
-    auth_test.py RINGLET-PROGRAM FOLDER
+    auth_test.py RINGLET-PROGRAM FOLDER ADDRESS
 
 Breaks without it: login, roles, and the rejection of the default password after it is changed."""
 import os
@@ -12,7 +12,7 @@ from cassandra import InvalidRequest, Unauthorized
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import Cluster, NoHostAvailable
 
-HOST = '127.0.0.8'
+HOST = sys.argv[3]
 
 
 def connect(user=None, password=None, **options):
@@ -84,10 +84,9 @@ def run():
 
 
 def main():
-    program, folder = sys.argv[1:]
-    port = os.environ.get('RINGLET_PORT', '7000')
+    program, folder = sys.argv[1:3]
     log = open(os.path.join(folder, 'auth.log'), 'w')
-    node = subprocess.Popen([program, 'node', '--data', os.path.join(folder, 'auth'), '--listen', f'{HOST}:{port}', '--cql', f'{HOST}:9042',
+    node = subprocess.Popen([program, 'node', '--data', os.path.join(folder, 'auth'), '--listen', f'{HOST}:7000', '--cql', f'{HOST}:9042',
                              '--authenticator=PasswordAuthenticator'], stdout=log, stderr=log)
     try:
         wait_for(9042)

@@ -85,7 +85,8 @@ def run(path, wanted=None):
     """wanted(statement, n) returns the expected result of the statement's n-th occurrence."""
     profile = ExecutionProfile(load_balancing_policy=RoundRobinPolicy(), row_factory=tuple_factory, request_timeout=180,
                                consistency_level=ConsistencyLevel.ONE)
-    cluster = Cluster(os.environ.get('CASS_HOSTS', '127.0.0.1').split(',')[:1], execution_profiles={EXEC_PROFILE_DEFAULT: profile},
+    cluster = Cluster(os.environ.get('CASS_HOSTS', '127.0.0.1').split(',')[:1], port=int(os.environ.get('CASS_PORT', 9042)),
+                      execution_profiles={EXEC_PROFILE_DEFAULT: profile},
                       connect_timeout=180, control_connection_timeout=180, max_schema_agreement_wait=180)
     session = cluster.connect()
     session.execute('DROP KEYSPACE IF EXISTS lang')

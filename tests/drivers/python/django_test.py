@@ -23,6 +23,7 @@ def configure(level):
     settings.configure(
         DATABASES={'default': {
             'ENGINE': 'django_cassandra_engine', 'NAME': KEYSPACE, 'HOST': os.environ.get('CASS_HOSTS', '127.0.0.1'),
+            'PORT': int(os.environ.get('CASS_PORT', 9042)),
             'USER': os.environ.get('CASS_USER', ''), 'PASSWORD': os.environ.get('CASS_PASSWORD', ''),
             'OPTIONS': {
                 'replication': {'strategy_class': 'SimpleStrategy', 'replication_factor': 1},

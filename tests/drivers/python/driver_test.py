@@ -1,4 +1,4 @@
-"""Tests the Python driver (cassandra-driver 3.29) against three Ringlet nodes on 127.0.0.1-3, with CQL on port 9042.
+"""Tests the Python driver (cassandra-driver 3.29) against three Ringlet nodes on 127.0.0.1-3.
 
     driver_test.py [TEST…]       without an argument, runs all tests
     $RINGLET_CLUSTER             the command line that controls the cluster ("build/ringlet cluster {} --dir …"). If it is
@@ -27,6 +27,8 @@ from cassandra.query import BatchStatement, BatchType, SimpleStatement, dict_fac
 from cassandra.util import Date, Duration, OrderedMapSerializedKey, SortedSet, Time
 
 HOSTS = os.environ.get('CASS_HOSTS', '127.0.0.1').split(',')
+PORT = int(os.environ.get('CASS_PORT', 9042))
+SEED = int(os.environ.get('RINGLET_TEST_SEED') or 1)
 KEYSPACE = 'driver_test'
 TIMEOUT_S = 180  # ends a test that hangs; long enough for a slow machine
 PATIENT = dict(connect_timeout=TIMEOUT_S, control_connection_timeout=TIMEOUT_S, max_schema_agreement_wait=TIMEOUT_S)
@@ -35,7 +37,7 @@ PATIENT = dict(connect_timeout=TIMEOUT_S, control_connection_timeout=TIMEOUT_S, 
 def connect(hosts=None, **options):
     profile = ExecutionProfile(load_balancing_policy=TokenAwarePolicy(RoundRobinPolicy()), request_timeout=TIMEOUT_S)
     options.setdefault('execution_profiles', {EXEC_PROFILE_DEFAULT: profile})
-    cluster = Cluster(hosts or HOSTS, **PATIENT, **options)
+    cluster = Cluster(hosts or HOSTS, port=PORT, **PATIENT, **options)
     return cluster, cluster.connect()
 
 
@@ -92,8 +94,10 @@ def plain(value):
 
 
 def test_alice(session):
+    run_with_port = ('import functools, runpy, sys, cassandra.cluster as c; '
+                     f'c.Cluster = functools.partial(c.Cluster, port={PORT}); runpy.run_path(sys.argv[1])')
     for _ in range(10):  # alice.py uses the driver's default timeouts, which are short
-        out = subprocess.run([sys.executable, os.path.join(os.path.dirname(__file__), 'alice.py')], capture_output=True, text=True,
+        out = subprocess.run([sys.executable, '-c', run_with_port, os.path.join(os.path.dirname(__file__), 'alice.py')], capture_output=True, text=True,
                              timeout=TIMEOUT_S)
         if 'OperationTimedOut' not in out.stderr:
             break
@@ -385,7 +389,7 @@ def test_transactions(session):
     failed = []
 
     def move(seed):
-        chance = random.Random(seed)
+        chance = random.Random(f'{SEED} {seed}')
         try:
             for _ in range(moves):
                 source, target = chance.sample(range(accounts), 2)

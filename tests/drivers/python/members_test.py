@@ -1,6 +1,6 @@
 """A client runs while nodes join, leave, are replaced and restart. With the driver's ordinary policies, it must see no error.
 
-    members_test.py RINGLET-PROGRAM [PORT]     starts its own cluster on 127.0.0.1 to .5
+    members_test.py RINGLET-PROGRAM PORT     starts its own cluster on 127.0.0.1 to .5
 
 Breaks without it: the guarantee that cluster operations are invisible to applications."""
 import os
@@ -17,7 +17,7 @@ from cassandra import ConsistencyLevel
 from cassandra.cluster import Cluster
 
 program = sys.argv[1]
-port = sys.argv[2] if len(sys.argv) > 2 else str(23000 + random.randrange(900))
+port = sys.argv[2]
 cql_port = int(port) + 2042
 work = tempfile.mkdtemp(prefix='ringlet-members-')
 os.environ['XDG_STATE_HOME'] = work + '/state'
@@ -65,7 +65,7 @@ class Program(threading.Thread):
         self.session, self.insert, self.select, self.n, self.last = session, insert, select, n, {}
 
     def run(self):
-        chance = random.Random(self.n)
+        chance = random.Random(f"{os.environ.get('RINGLET_TEST_SEED') or 1} {self.n}")
         while not Program.stopping:
             key = f'{self.n}-{chance.randrange(KEYS)}'
             try:

@@ -11,8 +11,8 @@ import threading
 import time
 import urllib.request
 
-build, tmp = sys.argv[1:]
-PORT = 31000 + os.getpid() % 500 * 2
+build, tmp, port = sys.argv[1:]
+PORT = int(port)  # the caller has reserved this port and the next
 URL = f'cassandra://127.0.0.1:{PORT}'
 os.environ.pop('RINGLET_CONNECT', None)
 

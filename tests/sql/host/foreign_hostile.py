@@ -2,7 +2,7 @@
 
 It is run by tests/proc/foreign_test. Each attempt must end within its timeout, with rows or with a descriptive
 error. A crash terminates this program. The last part puts a real node behind a proxy that corrupts its responses.
-SEED selects the corruptions, and TRIES sets their number."""
+$RINGLET_TEST_SEED selects the corruptions, and $TRIES sets their number."""
 import atexit
 import contextlib
 import os
@@ -15,8 +15,8 @@ import sys
 import threading
 import time
 
-build, tmp = sys.argv[1:]
-SEED, TRIES = int(os.environ.get('SEED', 1)), int(os.environ.get('TRIES', 150))
+build, tmp, port = sys.argv[1:]
+SEED, TRIES = int(os.environ.get('RINGLET_TEST_SEED') or 1), int(os.environ.get('TRIES', 150))
 TIME_LIMIT = 60  # seconds; far longer than the timeouts below, to allow for a busy machine
 SUPPORTED = bytes.fromhex('0001 000b') + b'CQL_VERSION' + bytes.fromhex('0001 0005') + b'3.0.0'
 
@@ -123,7 +123,7 @@ fails('takes no connections', 'in time', full.getsockname()[1])
 # With several such servers and a working one, the client does not wait for each in sequence.
 silent = [Server(lambda request, count: b'').port for _ in range(6)]
 
-PORT = 31000 + os.getpid() % 500 * 2
+PORT = int(port)  # the caller has reserved this port and the next
 log = open(f'{tmp}/hostile', 'w+')
 node = subprocess.Popen([f'{build}/ringlet', 'node', '--data', f'{tmp}/hostile-data', '--listen', f'127.0.0.1:{PORT + 1}',
                          '--cql', f'127.0.0.1:{PORT}'], stdout=log, stderr=subprocess.STDOUT)

@@ -8,7 +8,6 @@ import http.client
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -16,17 +15,9 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-GUNICORN, EXTENSION, EXAMPLES = sys.argv[1:]
+GUNICORN, EXTENSION, EXAMPLES = sys.argv[1:4]
 WORKERS = 4
-
-
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
-
-
-PORT = free_port()
+PORT = int(sys.argv[4])
 URL = "http://127.0.0.1:%d/book/" % PORT
 # The errors that clients of a killed worker see: a failed connection, a reset, or a truncated response.
 BROKEN = (urllib.error.URLError, http.client.HTTPException, ConnectionError)

@@ -30,7 +30,8 @@ public class DriverTest {
 
   static CqlSession connect() {
     String host = System.getenv().getOrDefault("CASS_HOSTS", "127.0.0.1").split(",")[0];
-    return CqlSession.builder().addContactPoint(new InetSocketAddress(host, 9042))
+    int port = Integer.parseInt(System.getenv().getOrDefault("CASS_PORT", "9042"));
+    return CqlSession.builder().addContactPoint(new InetSocketAddress(host, port))
         .withLocalDatacenter(System.getenv().getOrDefault("CASS_DC", "datacenter1"))
         .withConfigLoader(com.datastax.oss.driver.api.core.config.DriverConfigLoader.programmaticBuilder()
             .withDuration(com.datastax.oss.driver.api.core.config.DefaultDriverOption.REQUEST_TIMEOUT, Duration.ofSeconds(180))

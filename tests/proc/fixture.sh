@@ -1,0 +1,179 @@
+# The shared fixture of the test scripts, sourced by Bash. fixture.py is its counterpart for Python.
+#
+# Sourcing it sets these variables:
+#   $source    the source tree
+#   $build     $RINGLET_BUILD; by default the current directory if it is a build tree, and otherwise build/
+#   $ringlet   the program
+#   $tmp       a temporary directory
+#   $seed      $RINGLET_TEST_SEED, by default 1
+# When the script exits, the fixture calls `cleanup` (which a script may redefine), ends the script's background jobs,
+# nodes and cluster, and removes $tmp. After a failure it prints the seed. Any number of tests may run at once.
+set -u
+source=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd) || exit 1
+if [ -f ringlet ]; then build=.; else build=$source/build; fi
+build=$(cd "${RINGLET_BUILD:-$build}" && pwd) || exit 1
+export RINGLET_BUILD=$build
+ringlet=$build/ringlet
+[ -x "$ringlet" ] || { echo "$ringlet has not been built"; exit 1; }
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/ringlet-tests
+seed=${RINGLET_TEST_SEED:-1}
+tmp=$(mktemp -d) || exit 1
+export XDG_STATE_HOME=$tmp/state
+failures=0 checks=0
+exec </dev/null
+
+cleanup() { :; }
+
+on_exit() {
+    local status=$? pids
+    cleanup
+    pids=$(jobs -pr; jobs -ps)
+    # shellcheck disable=SC2086
+    [ -z "$pids" ] || { kill $pids; kill -CONT $pids; wait $pids; } 2>/dev/null
+    rm -rf "$tmp"
+    [ $status = 0 ] || [ $status = 77 ] || echo "RINGLET_TEST_SEED=$seed"
+}
+trap on_exit EXIT
+trap 'exit 1' HUP INT TERM
+
+# Checks
+
+# fail MESSAGE: records a failure and prints it with the output of the last `run`. The script continues.
+fail() {
+    echo "FAILED: $*"
+    cat "$tmp/out" "$tmp/err" 2>/dev/null | head -60 | sed 's/^/    /'
+    failures=$((failures + 1))
+    return 1
+}
+die() { fail "$@"; exit 1; }
+skip() { echo "skipped: $*"; exit 77; }
+
+# finish: prints the totals and exits, with status 1 if a check has failed.
+finish() { echo "$checks checks, $failures failed"; exit $((failures > 0)); }
+
+# check COMMAND…: requires the command to succeed.
+check() { checks=$((checks + 1)); "$@" || fail "$*"; }
+
+# run STATUS COMMAND…: requires this exit status, and stores the output in $tmp/out and $tmp/err.
+run() {
+    checks=$((checks + 1))
+    "${@:2}" >"$tmp/out" 2>"$tmp/err"
+    local status=$?
+    [ $status = "$1" ] || fail "exit status $status instead of $1: ${*:2}"
+}
+
+# These require that the output of the last `run` contains a text, or matches a basic regular expression.
+expect_text() { checks=$((checks + 1)); grep -qF -- "$1" "$tmp/out" "$tmp/err" || fail "the output does not contain: $1"; }
+expect_match() { checks=$((checks + 1)); grep -q -- "$1" "$tmp/out" "$tmp/err" || fail "the output does not match: $1"; }
+
+# wait_until COMMAND…: repeats the command until it succeeds. The time limit only ends a test that hangs.
+wait_until() {
+    local deadline=$((SECONDS + 300))
+    checks=$((checks + 1))
+    until "$@" >/dev/null 2>&1; do
+        [ $SECONDS -lt $deadline ] || { fail "timed out waiting for: $*"; return; }
+        sleep 0.05
+    done
+}
+
+# json_field FILE PATH: prints a value of a JSON file, such as '$.port'.
+json_field() { sqlite3 :memory: "SELECT json_extract(CAST(readfile('$1') AS TEXT), '$2')"; }
+
+# Ports, nodes and clusters
+
+# reserve_port: sets $port and $cql_port on 127.0.0.x, and $address, a loopback address on which every port is free.
+# They stay reserved until the script and its children have exited. reserve_slot in fixture.py describes the method.
+reserve_port() {
+    local slot lock
+    for slot in {0..149}; do
+        port=$((20000 + 10 * slot)) cql_port=$((22042 + 10 * slot)) address=127.$((100 + slot)).0.1
+        mkdir -p -m 755 "/tmp/ringlet-test-slot-$slot" && exec {lock}<"/tmp/ringlet-test-slot-$slot" || continue
+        flock -n $lock && ! is_listening $port && ! is_listening $cql_port && return
+        exec {lock}<&-
+    done
+    die "no port is free"
+}
+is_listening() { (: <>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+
+# Options of nodes with which a slow machine causes no timeout, and the same for `ringlet shell`.
+long_timeouts=({write_request,read_request,range_request,counter_write_request,cas_contention,metadata_request}_timeout=60s)
+shell_timeouts=(--connect-timeout 120 --request-timeout 300)
+
+has_started() { grep -qs "$2" "$3" || ! kill -0 "$1"; } # PID PATTERN FILE; also true if the process has exited
+
+# start_node NAME [OPTION…]: starts a node on 127.0.0.1 with the data directory $tmp/NAME and the log $tmp/NAME.log.
+# Sets $node to its process ID, $port to its HTTP port and $cql_port.
+start_node() {
+    reserve_port
+    "$ringlet" node --data "$tmp/$1" --listen "127.0.0.1:$port" --cql "127.0.0.1:$cql_port" "${long_timeouts[@]/#/--}" \
+        "${@:2}" >"$tmp/$1.log" 2>&1 &
+    node=$!
+    wait_until has_started $node 'serving CQL' "$tmp/$1.log"
+    grep -q 'serving CQL' "$tmp/$1.log" || die "the node did not start: $(cat "$tmp/$1.log")"
+}
+stop_node() { kill "$node" && wait "$node"; }
+
+# start_cluster ARGUMENT…: starts a development cluster on 127.0.0.x, in the directory $dir. Sets $port and $cql_port.
+# The arguments are those of `ringlet cluster run`, which keeps the port reserved while nodes are stopped, and which
+# destroys the cluster when its pipe closes, even if the script is killed.
+start_cluster() {
+    local pipe
+    dir=$tmp/cluster
+    mkfifo "$tmp/cluster.pipe"
+    "$ringlet" --json cluster run --any-port --dir "$dir" "$@" <"$tmp/cluster.pipe" >"$tmp/cluster.json" 2>"$tmp/cluster.log" &
+    exec {pipe}>"$tmp/cluster.pipe"
+    wait_until has_started $! '"port".*}$' "$tmp/cluster.json"
+    grep -q '"port"' "$tmp/cluster.json" || die "the cluster did not start: $(cat "$tmp/cluster.json" "$tmp/cluster.log")"
+    port=$(json_field "$tmp/cluster.json" '$.port')
+    cql_port=$(json_field "$tmp/cluster.json" '$.native_transport_port')
+}
+
+# The following functions work on the cluster in $dir. NODE is a number.
+cluster() { run "$1" "$ringlet" --port "$port" cluster "${@:2}" --dir "$dir"; }                    # STATUS ARGUMENT…
+nodetool() { run "$1" "$ringlet" --port "$port" "${@:2}"; }                                        # STATUS ARGUMENT…
+cql_at() { run "$1" "$ringlet" shell "127.0.0.$2" "$cql_port" "${shell_timeouts[@]}" -e "$3"; }    # STATUS NODE CQL
+# output_matches NODE PATTERN ARGUMENT…: succeeds if the output of a nodetool command matches.
+output_matches() { "$ringlet" --host "127.0.0.$1" --port "$port" "${@:3}" | grep -q -- "$2"; }
+# has_state NODE CODE: succeeds if node 1 reports this state for the node, such as UN or DN.
+has_state() { output_matches 1 "^$2  *127.0.0.$1[: ]" status; }
+# has_no_moving_ranges NODE…
+has_no_moving_ranges() {
+    local number
+    for number; do output_matches "$number" '"ranges_moving": *\(0\|false\)' --json netstats || return; done
+}
+
+# Packages from registries, which are cached between runs
+
+# install_once NAME COMMAND…: runs the command in the new directory $cache/NAME, unless it has succeeded before.
+# Returns 77 if it fails. Tests that need the same directory wait for each other.
+install_once() (
+    directory=$cache/$1
+    mkdir -p "$cache" && exec 9>"$directory.lock" && flock 9 || exit 77
+    [ -f "$directory/.complete" ] && exit
+    rm -rf "$directory" && mkdir "$directory" && cd "$directory" || exit 77
+    "${@:2}" >"$directory.log" 2>&1 || { tail -5 "$directory.log" >&2; exit 77; }
+    touch .complete
+)
+
+# use_venv NAME PACKAGES…: sets $python to the interpreter of a virtual environment. Each further argument holds the
+# arguments of one `pip install`.
+use_venv() { python=$cache/$1/bin/python; install_once "$1" create_venv "${@:2}"; }
+use_apsw() { use_venv apsw-3.55.0.0 "--only-binary :all: apsw==3.55.0.0"; } # its wheel has a recent, strict SQLite
+create_venv() {
+    local packages
+    /usr/bin/python3 -m venv "$PWD" || python3 -m venv --clear "$PWD" || return
+    # shellcheck disable=SC2086
+    for packages; do bin/python -m pip install -q --disable-pip-version-check $packages || return; done
+}
+
+# use_node_modules NAME ARGUMENT…: sets $modules to a node_modules directory. The arguments are for `npm install`.
+use_node_modules() { modules=$cache/$1/node_modules; install_once "$1" create_node_modules "${@:2}"; }
+create_node_modules() { echo '{"private": true}' >package.json && npm install --no-audit --no-fund "$@"; }
+
+# Succeeds if /usr/bin/python3 can load the extension. It cannot load a build with sanitizers, for example.
+python_loads_extension() {
+    /usr/bin/python3 -c 'import sqlite3, sys
+db = sqlite3.connect(":memory:")
+db.enable_load_extension(True)
+db.load_extension(sys.argv[1])' "$build/ringlet" 2>/dev/null
+}
