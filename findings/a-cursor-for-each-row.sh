@@ -4,6 +4,7 @@
 #
 # So what a module keeps in its cursor (a prepared request, a connection, what it read ahead) is lost between the rows of a subquery, though the statement
 # and the question are the same. SQLite's documentation says that xFilter may be called repeatedly on one cursor; it does not say when it is not.
+# This holds up to SQLite 3.50.4 only.
 # What was seen: see `expected` below. Needs Python 3 with venv.
 set -eu
 dir=$(mktemp -d)

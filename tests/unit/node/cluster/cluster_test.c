@@ -1,9 +1,11 @@
 /* Tests a cluster of embedded members and a coordinator-only node in one process, running
  * replication/ on real event loops, loopback sockets and disks. Without these tests, that code
  * would be known to work only in the simulator. */
+#include <arpa/inet.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/consistency.h"
@@ -493,6 +495,23 @@ START_TEST(member_cannot_open_standalone)
 }
 END_TEST
 
+/* The members of this test were opened without node_config.services. */
+START_TEST(member_without_servers_rejects_http_clients)
+{
+    static const char request[] = "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";
+    const struct sockaddr_in address = {.sin_family = AF_INET,
+                                        .sin_port = htons((uint16_t)fixture_port()),
+                                        .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    char status[sizeof "HTTP/1.1 404"] = "";
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    ck_assert_int_eq(connect(fd, (const struct sockaddr *)&address, sizeof address), 0);
+    ck_assert(write(fd, request, strlen(request)) == (ssize_t)strlen(request));
+    ck_assert(recv(fd, status, sizeof status - 1, MSG_WAITALL) > 0);
+    ck_assert_str_eq(status, "HTTP/1.1 404");
+    close(fd);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("node/cluster");
@@ -510,6 +529,7 @@ int main(void)
     tcase_add_test(tc, coordinator_only_node_serves_requests);
     tcase_add_test(tc, counter_updates_survive_rolling_restart);
     tcase_add_test(tc, member_cannot_open_standalone);
+    tcase_add_test(tc, member_without_servers_rejects_http_clients);
     suite_add_tcase(suite, tc);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
