@@ -2,7 +2,7 @@
  * internode connections. A coordinator-only node has neither the listener nor a store.
  *
  * Invariants:
- *  1. While the loop thread runs, only it uses `repl`, `internode`, `server` and `api`. Before it
+ *  1. While the loop thread runs, only it uses `repl`, `internode` and `server`. Before it
  *     starts they belong to the opening thread, and after it is joined to the closing thread.
  *  2. The loop never blocks. Work that may block is in stages.c and server/http/api.c.
  *  3. Shutdown first refuses new peer requests, then waits until no port operation is pending, then
