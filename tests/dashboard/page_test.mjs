@@ -105,8 +105,8 @@ const tests = {
         await sees(page, /^0 of /);
         await page.getByRole('searchbox', { name: 'Search tables' }).fill('readings');
         await page.getByRole('link', { name: 'lab.readings' }).click();
-        await sees(page, 'Widest partition');
-        await page.getByRole('link', { name: 'Look at its rows' }).click();
+        await sees(page, 'Largest partition');
+        await page.getByRole('link', { name: 'Show rows' }).click();
         assert.equal(
             await page.getByLabel('CQL statements').inputValue(),
             'SELECT * FROM "lab"."readings" LIMIT 100',
@@ -139,7 +139,7 @@ const tests = {
         assert.equal(await page.locator('main img').count(), 0);
 
         await page.getByLabel('Consistency').selectOption('ALL');
-        await page.getByLabel('Trace it').check();
+        await page.getByLabel('Tracing').check();
         await run(
             page,
             "SELECT ts, celsius FROM lab.readings WHERE sensor = 'kitchen' AND day = '2026-12-23'",
@@ -189,7 +189,7 @@ const tests = {
         await page.goto(`${url}/#/cql`);
         await run(page, 'SELECT * FROM lab.many WHERE k = 1');
         await sees(page, '500 rows so far');
-        await page.getByRole('button', { name: 'Next rows' }).click();
+        await page.getByRole('button', { name: 'More rows' }).click();
         await page.getByText('700 rows', { exact: true }).waitFor();
 
         /* They are of the table that was asked, whatever the fields say by then. */
@@ -197,7 +197,7 @@ const tests = {
         await run(page, 'SELECT * FROM many WHERE k = 1');
         await sees(page, '500 rows so far');
         await page.getByLabel('Keyspace').fill('system');
-        await page.getByRole('button', { name: 'Next rows' }).click();
+        await page.getByRole('button', { name: 'More rows' }).click();
         await page.getByText('700 rows', { exact: true }).waitFor();
     },
 
@@ -218,7 +218,7 @@ const tests = {
 
         await page.getByRole('button', { name: 'Log out guest' }).click();
         await page.getByRole('button', { name: 'Log in' }).click();
-        await dialog.getByText('With the node’s token instead').click();
+        await dialog.getByText('Use the node’s token instead').click();
         await dialog.getByLabel('Token').fill(token);
         await dialog.getByRole('button', { name: 'Log in' }).click();
         await page.getByRole('button', { name: 'Log out' }).waitFor();
@@ -237,7 +237,7 @@ const tests = {
         await page.getByRole('button', { name: 'decommission …' }).click();
         await dialog.getByLabel(/Type 127\.0\.0\.3/).fill('127.0.0.2');
         await dialog.getByRole('button', { name: 'decommission' }).click();
-        await sees(page, 'That is not 127.0.0.3.');
+        await sees(page, 'The name does not match. Type 127.0.0.3 to continue.');
         await page.keyboard.press('Escape');
         await dialog.waitFor({ state: 'detached' });
         assert.equal((await (await fetch(`${url}/api/v1/status`)).json()).nodes.length, 3);
@@ -315,7 +315,7 @@ const tests = {
         await asOwner(page);
         await page.goto(url);
         await page.keyboard.press('Tab');
-        assert.equal(await page.evaluate(() => document.activeElement.textContent), 'Skip to the view');
+        assert.equal(await page.evaluate(() => document.activeElement.textContent), 'Skip to content');
         for (const view of ['cluster', `node/${member(1)}`, 'tables', 'cql', 'sql', 'operations/repair'])
             for (const colorScheme of ['light', 'dark']) {
                 await page.emulateMedia({ colorScheme });
@@ -434,10 +434,10 @@ const tests = {
         const left = { ...status, epoch: status.epoch + 1, nodes: status.nodes.slice(0, 1) };
         await page.route(/api\/v1\/status$/, route => route.fulfill({ json: left }));
         await page.route(/api\/v1\/ring$/, route => route.abort());
-        await sees(page, /does not answer, for/);
+        await sees(page, /is not responding; unreachable for/);
         await page.unroute(/api\/v1\/status$/);
         await page.unroute(/api\/v1\/ring$/);
-        await page.getByText(/does not answer/).waitFor({ state: 'hidden' });
+        await page.getByText(/is not responding/).waitFor({ state: 'hidden' });
         await sees(page, 'All 3 nodes are up.');
     },
 
@@ -464,10 +464,10 @@ const tests = {
         cluster('kill', '3');
         await sees(page, `${member(3)} is down`);
         cluster('kill', '1');
-        await sees(page, /does not answer, for/);
+        await sees(page, /is not responding; unreachable for/);
         await page.getByRole('row', { name: member(2) }).waitFor(); /* what was known stays */
         cluster('start');
-        await page.getByText(/does not answer/).waitFor({ state: 'hidden' });
+        await page.getByText(/is not responding/).waitFor({ state: 'hidden' });
         await sees(page, 'All 3 nodes are up.');
     },
 };

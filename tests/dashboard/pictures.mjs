@@ -30,7 +30,7 @@ await console_
     .fill(
         "SELECT sensor, ts, celsius FROM lab.readings\nWHERE sensor IN ('kitchen', 'cellar') AND day = '2026-12-23'",
     );
-await console_.getByLabel('Trace it').check();
+await console_.getByLabel('Tracing').check();
 await console_.getByLabel('Consistency').selectOption('QUORUM');
 await console_.getByRole('button', { name: 'Run' }).click();
 await console_.getByRole('button', { name: 'Chart' }).click();

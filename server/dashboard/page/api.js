@@ -5,19 +5,19 @@ const KEY = 'ringlet-token';
 const TIMEOUT_MS = 15000;
 
 let token = sessionStorage.getItem(KEY) || '';
-let refused = () => {};
+let forbidden = () => {};
 
 export const hasToken = () => token !== '';
 
-export function keepToken(text) {
+export function setToken(text) {
     token = text;
     if (text) sessionStorage.setItem(KEY, text);
     else sessionStorage.removeItem(KEY);
 }
 
 /* The node no longer accepts the token, or the user lacks permission. */
-export const whenRefused = fn => {
-    refused = fn;
+export const onForbidden = fn => {
+    forbidden = fn;
 };
 
 /* `status` is 0 if the node did not respond. */
@@ -42,25 +42,25 @@ async function send(path, options, timeoutMs) {
     /* read-only responses are the same for all users */
     const shows = token && (options.method === 'POST' || path === 'session');
     const headers = shows ? { Authorization: `Bearer ${token}` } : {};
-    let answer, text;
+    let response, text;
     try {
-        answer = await fetch(`/api/v1/${path}`, {
+        response = await fetch(`/api/v1/${path}`, {
             ...options,
             headers,
             signal: timeoutMs ? AbortSignal.timeout(timeoutMs) : undefined,
         });
-        text = await answer.text();
+        text = await response.text();
     } catch {
-        throw new ApiError(`${location.host} does not answer`, 0);
+        throw new ApiError(`${location.host} is not responding`, 0);
     }
     let json = null;
     try {
         json = parse(text);
     } catch {
-        throw new ApiError(`${location.host} returned invalid JSON`, answer.status);
+        throw new ApiError(`${location.host} returned invalid JSON`, response.status);
     }
-    if (answer.status === 403 && shows) refused();
-    if (!answer.ok) throw new ApiError(json?.error || `HTTP status ${answer.status}`, answer.status);
+    if (response.status === 403 && shows) forbidden();
+    if (!response.ok) throw new ApiError(json?.error || `HTTP status ${response.status}`, response.status);
     return json;
 }
 
@@ -72,7 +72,7 @@ function path(command, args, node) {
 }
 
 /* Sends a read-only request. */
-export const ask = (command, args = [], node = '') =>
+export const get = (command, args = [], node = '') =>
     send(path(command, args, node), { method: 'GET' }, TIMEOUT_MS);
 
 /* A request that makes changes may take an hour. */

@@ -51,13 +51,13 @@ function times(ticks, timeZone) {
     return labels.map((label, i) => (label === labels[i - 1] ? '' : label));
 }
 
-/* `series` is [{label, colour: a custom property's name}]. `say` formats a value. `summary` gives the
+/* `series` is [{label, colour: a custom property's name}]. `format` formats a value. `summary` gives the
  * newest values as text, for screen readers. With `time`, x is in seconds since 1970, displayed in
  * `timeZone` (default: the browser's). */
 export function lineChart({
     label,
     series,
-    say,
+    format,
     time = true,
     timeZone,
     height = 170,
@@ -84,16 +84,16 @@ export function lineChart({
         hooks: { ready: [newest] },
         axes: [
             axis({ space: 80, size: 30, ...(time ? { values: (_, ticks) => times(ticks, timeZone) } : {}) }),
-            axis({ size: 68, space: 36, values: (_, ticks) => ticks.map(say) }),
+            axis({ size: 68, space: 36, values: (_, ticks) => ticks.map(format) }),
         ],
         series: [
-            { label: time ? 'at' : 'x', ...(time ? { value: '{HH}:{mm}:{ss}' } : {}) },
+            { label: time ? 'time' : 'x', ...(time ? { value: '{HH}:{mm}:{ss}' } : {}) },
             ...series.map(one => ({
                 label: one.label,
                 width: 2,
                 stroke: () => style(one.colour),
                 points: { show: points },
-                value: (_, value) => (value === null || value === undefined ? '–' : say(value)),
+                value: (_, value) => (value === null || value === undefined ? '–' : format(value)),
             })),
         ],
     });

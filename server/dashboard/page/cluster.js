@@ -11,14 +11,15 @@ const QUIET_CLOCK_S = 0.1;
 const isUp = node => node.status === 'Up';
 
 const downFor = node => (node.down_seconds ? ` for ${duration(node.down_seconds)}` : '');
-const waiting = node => (node.hint_count ? `; waiting for it here: ${plural(node.hint_count, 'hint')}` : '');
+const waiting = node =>
+    node.hint_count ? `; this node stores ${plural(node.hint_count, 'hint')} for it` : '';
 const offBy = node => `${Math.abs(node.clock_offset_seconds).toFixed(1)} s`;
 
 /* Conditions that need attention, most severe first: [severity, member filter, message for each
  * member]. */
 const concerns = [
     ['bad', node => !isUp(node), node => `${node.address} is down${downFor(node)}${waiting(node)}.`],
-    ['bad', node => node.clock_wrong, node => `The clock of ${node.address} is wrong by ${offBy(node)}.`],
+    ['bad', node => node.clock_wrong, node => `The clock of ${node.address} is off by ${offBy(node)}.`],
     [
         'news',
         node => node.state !== 'Normal',
@@ -34,7 +35,7 @@ const concerns = [
 function problems() {
     const held = cluster.repairWaitsFor.map(node => [
         'bad',
-        `Repairs wait for ${node.address}: no tombstones are purged until it is back.`,
+        `Repair is waiting for ${node.address}: no tombstones are purged until it is back.`,
     ]);
     const degraded = cluster.nodes.flatMap(node =>
         (node.degraded ?? []).map(({ state, cause, remedy }) => [
@@ -45,17 +46,17 @@ function problems() {
     return [
         ...degraded,
         ...held,
-        ...concerns.flatMap(([kind, concerned, say]) =>
-            cluster.nodes.filter(concerned).map(node => [kind, say(node)]),
+        ...concerns.flatMap(([kind, concerned, describe]) =>
+            cluster.nodes.filter(concerned).map(node => [kind, describe(node)]),
         ),
     ];
 }
 
 function showProblems(list) {
     const found = problems().slice(0, 8);
-    const says = JSON.stringify(found);
-    if (list.dataset.says === says) return;
-    list.dataset.says = says;
+    const rendered = JSON.stringify(found);
+    if (list.dataset.rendered === rendered) return;
+    list.dataset.rendered = rendered;
     const all = cluster.nodes.length === 1 ? 'The node is up.' : `All ${cluster.nodes.length} nodes are up.`;
     list.replaceChildren(
         ...(found.length
@@ -64,7 +65,7 @@ function showProblems(list) {
     );
 }
 
-function figures() {
+function statistics() {
     const names = ['Up', 'Reads', 'Writes', 'Latency, p99', 'Failed', 'Load'];
     const values = names.map(() => el('dd', '–'));
     const element = el(
@@ -108,7 +109,7 @@ function clock(node) {
     return off === null || off === undefined
         ? '–'
         : Math.abs(off) < QUIET_CLOCK_S
-          ? 'right'
+          ? 'in sync'
           : `${off > 0 ? '+' : '−'}${Math.abs(off).toFixed(1)} s`;
 }
 
@@ -145,14 +146,14 @@ const columns = [
         minor: true,
     },
     {
-        title: 'Hints for it',
+        title: 'Pending hints',
         text: node => count(node.hint_count || 0),
         value: node => node.hint_count || 0,
         number: true,
         minor: true,
     },
     {
-        title: 'Clock',
+        title: 'Clock offset',
         text: clock,
         value: node => Math.abs(node.clock_offset_seconds || 0),
         number: true,
@@ -161,8 +162,8 @@ const columns = [
 ];
 
 export function open(view) {
-    const news = el('ul.news', { 'aria-label': 'What needs attention', 'aria-live': 'polite' });
-    const sums = figures();
+    const news = el('ul.news', { 'aria-label': 'Alerts', 'aria-live': 'polite' });
+    const sums = statistics();
     const ringCard = card('Ring');
     const members = grid({
         label: 'nodes',
@@ -186,13 +187,13 @@ export function open(view) {
         if (cluster.nodes.length === 0) return;
         showProblems(news);
         sums.update();
-        const looks = JSON.stringify([
+        const signature = JSON.stringify([
             cluster.epoch,
             cluster.ring.length,
             cluster.nodes.map(node => [node.address, node.status, node.owns]),
         ]);
-        if (looks !== drawn) {
-            drawn = looks;
+        if (signature !== drawn) {
+            drawn = signature;
             ringCard.querySelector('figure')?.remove();
             ringCard.append(drawRing(cluster, pick));
         }

@@ -1,5 +1,5 @@
 /* The statement editor and the results below it, shared by the CQL and SQL views. */
-import { ask } from './api.js';
+import { get } from './api.js';
 import { card, el, select } from './dom.js';
 import { isKnown, login } from './login.js';
 
@@ -10,8 +10,7 @@ const LEVELS = 'LOCAL_QUORUM ONE TWO THREE QUORUM ALL LOCAL_ONE EACH_QUORUM SERI
 const REMEMBERED = 50;
 /* Text that may hold a secret is not remembered, because browsers write sessionStorage to disk.
  * The pattern is a coarser form of base_find_secret (base/redact/redact.h). */
-const SECRET =
-    /password|salted_hash|(create|alter)\s+(role|user)\b|\$2[a-z]\$|:\/\/\S*@|^\s*login\b/i;
+const SECRET = /password|salted_hash|(create|alter)\s+(role|user)\b|\$2[a-z]\$|:\/\/\S*@|^\s*login\b/i;
 
 /* `language` has a name, a placeholder, and run(text), which appends to the results. `controls` are
  * additional form elements. The tab keeps a history of sent statements, newest last. */
@@ -85,14 +84,14 @@ export function openConsole(view, given, language, ...controls) {
         send,
         controls.slice(1),
     );
-    const hint = 'Ctrl+Enter runs; Alt+↑ and Alt+↓ go through what was sent before.';
+    const hint = 'Ctrl+Enter runs the statements. Alt+↑ and Alt+↓ browse the history.';
     view.append(
         card(language.name, el('form', { onsubmit: run }, text, fields, el('p.hint', hint))),
         results,
     );
     const suggest = about =>
         keyspaces.append(...Object.keys(about.keyspaces).map(value => el('option', { value })));
-    ask('describecluster').then(suggest, () => {}); /* the console also works without suggestions */
+    get('describecluster').then(suggest, () => {}); /* the console also works without suggestions */
     return {
         text,
         keyspace,

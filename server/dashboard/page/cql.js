@@ -18,15 +18,15 @@ export function open(view, given) {
         view,
         traced ? '' : given,
         language,
-        el('label.check', trace, el('span', 'Trace it')),
+        el('label.check', trace, el('span', 'Tracing')),
         el('button', { type: 'button', onclick: showTraces }, 'Recent traces'),
     );
 
     /* Later pages reuse `request`, even if the form has changed since. */
-    function showAnswer(request, answer) {
-        if (!answer.columns) return el('p.said', answer.result);
+    function showResponse(request, response) {
+        if (!response.columns) return el('p.said', response.result);
         const next = state => post('cql', { ...request, paging_state: state });
-        return page.show(showRows(answer, next));
+        return page.show(showRows(response, next));
     }
 
     async function runOne(statement) {
@@ -36,12 +36,19 @@ export function open(view, given) {
         const show = (...children) => result.replaceChildren(result.firstChild, ...children);
         try {
             const request = { query: statement, page_size: PAGE_ROWS, ...page.context() };
-            const answer = await post('cql', { ...request, trace: trace.checked });
-            const took = el('p.hint', `${micros(1000 * (performance.now() - began))}, measured in the browser`);
-            show(answer.trace_id ? showTrace(answer.trace_id) : '', showAnswer(request, answer), took);
+            const response = await post('cql', { ...request, trace: trace.checked });
+            const took = el(
+                'p.hint',
+                `${micros(1000 * (performance.now() - began))}, measured in the browser`,
+            );
+            show(
+                response.trace_id ? showTrace(response.trace_id) : '',
+                showResponse(request, response),
+                took,
+            );
             /* requests are stateless, so the form remembers the keyspace */
             if (/^USE\s/i.test(statement))
-                page.keyspace.value = answer.result.replace(/^using keyspace /, '');
+                page.keyspace.value = response.result.replace(/^using keyspace /, '');
             return true;
         } catch (problem) {
             show(el('p.error', { role: 'alert' }, problem.message));

@@ -62,9 +62,9 @@ export function drawing(columns, rows) {
     let chart = null;
     const option = chosen => column => [column.name, column.name || 'row number', column === chosen];
     const choices = [
-        select('Across', places.map(option(x)), { onchange: draw }),
-        select('Up', numbers.map(option(y)), { onchange: draw }),
-        select('A line for each', [['', 'none', !by], ...names.map(option(by))], { onchange: draw }),
+        select('X axis', places.map(option(x)), { onchange: draw }),
+        select('Y axis', numbers.map(option(y)), { onchange: draw }),
+        select('Group by', [['', 'none', !by], ...names.map(option(by))], { onchange: draw }),
     ];
     function draw() {
         const [across, up, each] = choices.map(choice => choice.querySelector('select').value);
@@ -80,7 +80,7 @@ export function drawing(columns, rows) {
             fromZero: false,
             series: found.map((label, i) => ({ label, colour: COLOURS[i] })),
             points: data[0].length < 60,
-            say: value => value.toLocaleString('en', { maximumSignificantDigits: 6 }),
+            format: value => value.toLocaleString('en', { maximumSignificantDigits: 6 }),
         });
         const others = left ? [el('p.hint', `Not drawn: ${plural(left, 'more line')}.`)] : [];
         place.replaceChildren(chart.element, ...others);

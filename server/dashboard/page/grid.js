@@ -15,7 +15,7 @@ function compare(a, b) {
 }
 
 export function grid({ label, columns, key, sort = 0, descending = false, search = 'auto', link, empty }) {
-    const rows = new Map(); /* key → {line, cells, said} */
+    const rows = new Map(); /* key → {line, cells, rendered} */
     let all = [],
         shown = SHOWN,
         wanted = '';
@@ -64,15 +64,15 @@ export function grid({ label, columns, key, sort = 0, descending = false, search
         const cells = columns.map((column, i) =>
             el(i === 0 ? 'th' : 'td', { scope: i === 0 ? 'row' : null, class: kind(column) }),
         );
-        return { line: el('tr', cells), cells, said: [] };
+        return { line: el('tr', cells), cells, rendered: [] };
     }
 
     function fill(known, row) {
         columns.forEach((column, i) => {
             const content = column.text(row);
-            const says = content instanceof Element ? content.outerHTML : String(content);
-            if (known.said[i] === says) return;
-            known.said[i] = says;
+            const markup = content instanceof Element ? content.outerHTML : String(content);
+            if (known.rendered[i] === markup) return;
+            known.rendered[i] = markup;
             known.cells[i].replaceChildren(
                 i === 0 && link && !(content instanceof Element)
                     ? el('a', { href: link(row) }, content)
@@ -82,9 +82,9 @@ export function grid({ label, columns, key, sort = 0, descending = false, search
     }
 
     function draw() {
-        const says = row => columns.some(one => String(valueOf(one, row)).toLowerCase().includes(wanted));
+        const matches = row => columns.some(one => String(valueOf(one, row)).toLowerCase().includes(wanted));
         const order = descending ? -1 : 1;
-        const sorted = (wanted ? all.filter(says) : [...all]).sort(
+        const sorted = (wanted ? all.filter(matches) : [...all]).sort(
             (a, b) => order * compare(valueOf(columns[sort], a), valueOf(columns[sort], b)),
         );
         const lines = sorted.slice(0, shown).map(row => {

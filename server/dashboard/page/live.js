@@ -5,8 +5,8 @@ import { micros, rate } from './format.js';
 
 export function liveCharts(of) {
     const throughput = lineChart({
-        label: `Requests a second, ${of}`,
-        say: rate,
+        label: `Requests per second, ${of}`,
+        format: rate,
         series: [
             { label: 'reads', colour: '--read' },
             { label: 'writes', colour: '--write' },
@@ -14,7 +14,7 @@ export function liveCharts(of) {
     });
     const latency = lineChart({
         label: `Latency, ${of}`,
-        say: micros,
+        format: micros,
         series: [
             { label: 'median', colour: '--read' },
             { label: 'p99', colour: '--slow' },

@@ -43,14 +43,14 @@ function header() {
     const name = cluster.name || 'Ringlet';
     document.getElementById('cluster-name').textContent = name;
     document.title = cluster.silentSince
-        ? `no answer – ${name}`
+        ? `not responding – ${name}`
         : `${up} of ${cluster.nodes.length} up – ${name}`;
     const connection = document.getElementById('connection');
     connection.hidden = !cluster.silentSince;
     if (cluster.silentSince)
         connection.textContent =
-            `${cluster.problem}, for ` +
-            `${duration((Date.now() - cluster.silentSince) / 1000)} now. The data shown is stale. The page retries automatically.`;
+            `${cluster.problem}; unreachable for ` +
+            `${duration((Date.now() - cluster.silentSince) / 1000)}. The data shown is stale. The page retries automatically.`;
 }
 
 /* The light or dark theme follows the system unless the user has chosen one. */

@@ -1,5 +1,5 @@
 /* The view of one member: its properties, current activity and pending work. */
-import { ask } from './api.js';
+import { get } from './api.js';
 import { bar, card, el, facts } from './dom.js';
 import { bytes, count, duration, micros, percent, plural } from './format.js';
 import { grid } from './grid.js';
@@ -7,7 +7,7 @@ import { liveCharts } from './live.js';
 import { cluster, repeat } from './watch.js';
 
 const INTERVAL_MS = 2000;
-const DEEDS = ['flush', 'compact', 'repair', 'cleanup', 'drain', 'decommission'];
+const ACTIONS = ['flush', 'compact', 'repair', 'cleanup', 'drain', 'decommission'];
 
 const section = (title, empty) => {
     const body = el('div', el('p.hint', empty));
@@ -23,33 +23,33 @@ const progress = (what, done, all, text) =>
 function identity(info, node) {
     return facts([
         ['Version', info.release_version],
-        ['Up for', duration(info.uptime_seconds)],
+        ['Uptime', duration(info.uptime_seconds)],
         ['Data centre, rack', `${info.data_center}, ${info.rack}`],
-        ['Host id', info.id],
+        ['Host ID', info.id],
         ['Tokens', count(node?.tokens || 0)],
         ['On disk', bytes(info.load_bytes)],
-        ['In memory, not flushed', bytes(info.memtable_bytes)],
-        ['Memory of the process', bytes(info.resident_bytes)],
-        ['File cache', `${bytes(info.block_cache.size_bytes)}, ${percent(info.block_cache.hit_rate)} hits`],
+        ['Memtable size', bytes(info.memtable_bytes)],
+        ['Resident memory', bytes(info.resident_bytes)],
+        ['Block cache', `${bytes(info.block_cache.size_bytes)}, ${percent(info.block_cache.hit_rate)} hits`],
         ['Commit log', bytes(info.commitlog.size_bytes)],
         ['SSTables', count(info.sstables)],
         ['Data directory', info.data_directory],
     ]);
 }
 
-function trouble(info) {
-    if (info.disk_full) return 'The disk is full: writes are refused.';
+function writeError(info) {
+    if (info.disk_full) return 'The disk is full: writes are rejected.';
     return info.writes_stopped ? 'Writes have stopped after a write failure. See the node’s log.' : '';
 }
 
 /* What other nodes know about an unreachable member. */
-const hearsay = node =>
+const gossipFacts = node =>
     facts([
         ['State', `${node.status}${node.down_seconds ? ` for ${duration(node.down_seconds)}` : ''}`],
         ['Data centre, rack', `${node.datacenter}, ${node.rack}`],
-        ['Host id', node.host_id],
+        ['Host ID', node.host_id],
         ['Last reported load', bytes(node.load_bytes)],
-        ['Hints stored here for it', count(node.hint_count || 0)],
+        ['Pending hints', count(node.hint_count || 0)],
     ]);
 
 /* 1, 2, 5, 10, 20 … µs */
@@ -59,7 +59,7 @@ function roundUp(us) {
 }
 
 /* The member's recent request latencies. */
-function spread(latest) {
+function latencyRows(latest) {
     const all = new Map();
     for (const histogram of Object.values(latest?.kinds || {}))
         for (const [bound, n] of histogram) {
@@ -119,7 +119,7 @@ export function open(view, address) {
         netstats: [section('Streams', 'No streams are in progress.'), streams],
         compactionstats: [section('Compactions', 'None in progress.'), compactions],
         repair_admin: [section('Repairs', 'None in progress.'), repairs],
-        listpendinghints: [section('Hints for others', 'No hints are pending.'), hints],
+        listpendinghints: [section('Pending hints', 'No hints are pending.'), hints],
     };
     const pools = grid({
         label: 'thread pools',
@@ -137,28 +137,28 @@ export function open(view, address) {
     });
     const live = liveCharts(address);
 
-    async function look() {
+    async function refresh() {
         const node = cluster.nodes.find(one => one.address === address);
         try {
-            const info = await ask('info', [], address);
-            about.show(identity(info, node), el('p.error', trouble(info)));
+            const info = await get('info', [], address);
+            about.show(identity(info, node), el('p.error', writeError(info)));
             await Promise.all(
                 Object.entries(parts).map(async ([command, [place, lines]]) =>
-                    place.show(...lines(await ask(command, [], address))),
+                    place.show(...lines(await get(command, [], address))),
                 ),
             );
-            pools.update((await ask('tpstats', [], address)).pools);
+            pools.update((await get('tpstats', [], address)).pools);
             problem.hidden = true;
         } catch (error) {
-            about.show(...(node ? [hearsay(node)] : []));
+            about.show(...(node ? [gossipFacts(node)] : []));
             problem.textContent = error.message;
             problem.hidden = false;
         }
     }
 
-    const deed = name => el('a', { href: `#/operations/${name}/${address}` }, name);
+    const actionLink = name => el('a', { href: `#/operations/${name}/${address}` }, name);
     view.append(
-        el('div.about', el('h1', address), el('div.buttons', DEEDS.map(deed))),
+        el('div.about', el('h1', address), el('div.buttons', ACTIONS.map(actionLink))),
         problem,
         el('div.columns', live.elements),
         about.element,
@@ -166,25 +166,25 @@ export function open(view, address) {
             'div.columns',
             Object.values(parts).map(([place]) => place.element),
             card(
-                'Latencies of the last seconds',
-                el('table.spread', el('caption.unseen', 'requests by how long they took'), latencies),
+                'Recent latencies',
+                el('table.spread', el('caption.unseen', 'requests by latency'), latencies),
             ),
             card('Thread pools', pools.element),
         ),
     );
     cluster.watched = address;
-    const asking = repeat(look, INTERVAL_MS);
+    const poller = repeat(refresh, INTERVAL_MS);
     const update = () => {
         const history = cluster.histories.get(address);
         if (history?.time.length) live.update(history);
-        latencies.replaceChildren(...spread(cluster.requests.get(address)));
+        latencies.replaceChildren(...latencyRows(cluster.requests.get(address)));
     };
     update();
     return {
         update,
         close() {
             cluster.watched = '';
-            asking.close();
+            poller.close();
             live.close();
         },
     };

@@ -1,6 +1,6 @@
 /* Runs the program's commands on any member and shows their help. Commands that make changes need
  * confirmation. */
-import { ask, run } from './api.js';
+import { get, run } from './api.js';
 import { card, el, facts } from './dom.js';
 import { form } from './dialog.js';
 import { duration } from './format.js';
@@ -17,7 +17,7 @@ const flow = text => text.trim().replace(/([^.:])\n(?![- ])/g, '$1 ');
 
 const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
-const say = key => key.replaceAll('_', ' ');
+const labelOf = key => key.replaceAll('_', ' ');
 
 /* Renders any response: uniform lists as tables, everything else as names and values. */
 function show(value) {
@@ -28,11 +28,11 @@ function show(value) {
     ) {
         const keys = [...new Set(value.flatMap(Object.keys))];
         const table = grid({
-            label: 'answer',
+            label: 'response',
             key: item => value.indexOf(item),
-            empty: 'Nothing.',
+            empty: 'No results.',
             columns: keys.map(key => ({
-                title: say(key),
+                title: labelOf(key),
                 text: item => show(item[key]),
                 value: item => item[key],
                 number: typeof value[0][key] === 'number',
@@ -46,9 +46,9 @@ function show(value) {
     const others = Object.entries(value).filter(([, item]) => item !== null && typeof item === 'object');
     return el(
         'div.stack',
-        facts(simple.map(([key, item]) => [say(key), show(item)])),
+        facts(simple.map(([key, item]) => [labelOf(key), show(item)])),
         others.map(([key, item]) =>
-            el('details', { open: others.length === 1 }, el('summary', say(key)), show(item)),
+            el('details', { open: others.length === 1 }, el('summary', labelOf(key)), show(item)),
         ),
     );
 }
@@ -59,14 +59,15 @@ function confirm(command, node, line) {
     const question = [
         el('p', sentence(command.summary)),
         el('p.help', flow(command.help)),
-        el('p', 'The same in a terminal: ', el('code', line)),
+        el('p', 'Equivalent command: ', el('code', line)),
     ];
     if (command.final) {
         const input = el('input', { name: 'typed', autocomplete: 'off', required: true });
         question.push(el('label', el('span', `This cannot be undone. Type ${name} to continue`), input));
     }
     const check = data => {
-        if (command.final && data.get('typed').trim() !== name) throw new Error(`That is not ${name}.`);
+        if (command.final && data.get('typed').trim() !== name)
+            throw new Error(`The name does not match. Type ${name} to continue.`);
         return true;
     };
     return form(`${command.name} on ${node}?`, question, command.name, check, kindOf(command));
@@ -77,7 +78,7 @@ const kindOf = command => (command.final ? 'grave' : 'main');
 const quote = word => (/^[\w.:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 function operation(command, chosen) {
-    const node = memberSelect('On', chosen, null);
+    const node = memberSelect('Node', chosen, null);
     const given = el('input', {
         placeholder: command.arguments || 'none',
         disabled: !command.arguments,
@@ -94,9 +95,10 @@ function operation(command, chosen) {
         return ['ringlet', there, command.name, ...args.map(quote)].join(' ');
     }
 
-    async function isMeant(where, args) {
+    async function authorizeAndConfirm(where, args) {
         if (!command.changes) return true;
-        const known = isSuperuser() || (await login(`${command.name} changes the node.`));
+        const known =
+            isSuperuser() || (await login(`Log in to run ${command.name}, which modifies the node.`));
         return known && confirm(command, where, commandLine(where, args));
     }
 
@@ -104,16 +106,16 @@ function operation(command, chosen) {
         event.preventDefault();
         const args = words(given.value);
         const where = node.value();
-        if (!(await isMeant(where, args))) return;
+        if (!(await authorizeAndConfirm(where, args))) return;
         button.disabled = true;
         const began = Date.now();
         const tick = setInterval(() => {
             result.textContent = `Running for ${duration((Date.now() - began) / 1000)}. It continues if you leave this page.`;
         }, 1000);
         try {
-            const answer = await (command.changes ? run : ask)(command.name, args, where);
+            const response = await (command.changes ? run : get)(command.name, args, where);
             clearInterval(tick);
-            result.replaceChildren(el('p', 'Done.'), show(answer));
+            result.replaceChildren(el('p', 'Done.'), show(response));
         } catch (problem) {
             clearInterval(tick);
             result.replaceChildren(el('p.error', problem.message));
@@ -147,9 +149,9 @@ export function open(view, given) {
         link: command => `#/operations/${command.name}${address ? `/${address}` : ''}`,
         columns: [
             { title: 'Command', text: command => command.name },
-            { title: 'What it does', text: command => command.summary },
+            { title: 'Description', text: command => command.summary },
             {
-                title: 'Changes',
+                title: 'Makes changes',
                 text: command => (command.final ? 'permanently' : command.changes ? 'yes' : ''),
                 minor: true,
             },
@@ -157,7 +159,7 @@ export function open(view, given) {
     });
     let chosen = null;
     view.append(place, card('Operations', list.element));
-    ask('commands').then(
+    get('commands').then(
         commands => {
             list.update(commands);
             const command = commands.find(one => one.name === name);

@@ -55,7 +55,7 @@ export function showRows({ columns, rows: first, paging_state: state }, next) {
         ],
     });
     const found = el('span.hint', { role: 'status' });
-    const more = button('Next rows', goOn);
+    const more = button('More rows', fetchNextPage);
     const place = el('div');
     let chart = null;
     const plain = () => rows.map(one => one.row);
@@ -78,7 +78,7 @@ export function showRows({ columns, rows: first, paging_state: state }, next) {
         chart?.draw();
     }
 
-    async function goOn() {
+    async function fetchNextPage() {
         more.disabled = true;
         try {
             const page = await next(state);

@@ -64,18 +64,18 @@ function shares(tokens) {
 }
 
 /* Draws a data centre's circle, with one path for each member. */
-function circle(cluster, dc, outer, inner, say) {
+function circle(cluster, dc, outer, inner, highlight) {
     const { nodes, ring } = cluster;
     const tokens = ring.filter(entry => entry.datacenter === dc);
-    const alone = () =>
+    const fullCircle = () =>
         new Map([[nodes.findIndex(node => node.datacenter === dc), arc(outer, inner, 0, TURN)]]);
-    return [...(tokens.length ? paths(tokens, outer, inner) : alone())].map(([index, d]) => {
+    return [...(tokens.length ? paths(tokens, outer, inner) : fullCircle())].map(([index, d]) => {
         const node = nodes[index];
         const path = svg('path', {
             d,
             class: node.status === 'Up' ? 'arc' : 'arc down',
-            onpointerenter: () => say(node),
-            onpointerleave: () => say(null),
+            onpointerenter: () => highlight(node),
+            onpointerleave: () => highlight(null),
             onclick: () => location.assign(`#/node/${node.address}`),
         });
         path.style.setProperty('--node', colour(index));
@@ -85,12 +85,12 @@ function circle(cluster, dc, outer, inner, say) {
 
 /* Labels the circles if there are several. */
 function legend(nodes, dcs) {
-    const say = dc => {
+    const describe = dc => {
         const members = nodes.filter(node => node.datacenter === dc);
         const down = members.filter(node => node.status !== 'Up').length;
         return `${dc} with ${plural(members.length, 'node')}${down ? `, ${down} down` : ''}`;
     };
-    return el('p.hint', { hidden: dcs.length < 2 }, `From the outside in: ${dcs.map(say).join('; ')}.`);
+    return el('p.hint', { hidden: dcs.length < 2 }, `From the outside in: ${dcs.map(describe).join('; ')}.`);
 }
 
 /* `picked` is called with an address, or with '' when no node is selected. */
@@ -103,16 +103,16 @@ export function drawRing(cluster, picked) {
     const title = svg('text.ring-title', { x: SIZE / 2, y: SIZE / 2 - 4 });
     const under = svg('text.ring-under', { x: SIZE / 2, y: SIZE / 2 + 20 });
     /* The centre describes the node under the pointer, or else the whole ring. */
-    const say = node => {
+    const highlight = node => {
         title.textContent = node ? node.address.replace(/:7000$/, '') : plural(nodes.length, 'node');
         under.textContent = node ? `${part(node)} of the ring` : plural(ring.length, 'token');
         picked(node ? node.address : '');
     };
     const circles = dcs.map((dc, i) => {
         const outer = OUTER - i * (width + GAP);
-        return circle(cluster, dc, outer, outer - width, say);
+        return circle(cluster, dc, outer, outer - width, highlight);
     });
-    say(null);
+    highlight(null);
     const first = nodes.slice(0, 12).map(node => `${node.address} has ${part(node)}`);
     const attributes = {
         viewBox: `0 0 ${SIZE} ${SIZE}`,

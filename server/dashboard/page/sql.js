@@ -29,13 +29,12 @@ export function open(view, given) {
 
     function showResult({ statement, columns, rows, changes, more, error }) {
         const parts = [];
-        if (columns)
-            parts.push(page.show(showRows({ columns: columns.map(one => typed(one, rows)), rows })));
+        if (columns) parts.push(page.show(showRows({ columns: columns.map(one => typed(one, rows)), rows })));
         if (more) parts.push(el('p.hint', 'There are more rows.'));
         if (changes) parts.push(el('p.said', `${plural(changes, 'row')} written`));
         else if (changes === 0) parts.push(el('p.said', 'done'));
         if (error) parts.push(el('p.error', { role: 'alert' }, error));
-        return card(statement || 'This did not run', ...parts);
+        return card(statement || 'Statement not run', ...parts);
     }
 
     async function run(text) {
@@ -45,10 +44,7 @@ export function open(view, given) {
         try {
             const { results } = await post('sql', { query: text, ...page.context() });
             const took = micros(1000 * (performance.now() - began));
-            running.replaceWith(
-                ...results.map(showResult),
-                el('p.hint', `${took}, measured in the browser`),
-            );
+            running.replaceWith(...results.map(showResult), el('p.hint', `${took}, measured in the browser`));
         } catch (problem) {
             running.replaceWith(el('p.error', { role: 'alert' }, problem.message));
         }

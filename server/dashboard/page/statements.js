@@ -6,7 +6,7 @@ const PARTS = /'(?:[^']|'')*'|"(?:[^"]|"")*"|\$\$[^]*?\$\$|--.*|\/\/.*|\/\*[^]*?
 const isComment = part => /^(--|\/\/|\/\*)/.test(part);
 
 /* Within BEGIN … APPLY BATCH and BEGIN … COMMIT TRANSACTION, a semicolon does not end the statement. */
-function isWhole(words) {
+function isComplete(words) {
     const last = words.slice(-2).join(' ');
     return words[0] !== 'BEGIN' || last === 'APPLY BATCH' || last === 'COMMIT TRANSACTION';
 }
@@ -24,7 +24,7 @@ export function split(text) {
         words = [];
     };
     for (const part of text.match(PARTS) || []) {
-        if (part === ';' && isWhole(words)) {
+        if (part === ';' && isComplete(words)) {
             end();
             continue;
         }

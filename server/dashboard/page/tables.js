@@ -1,5 +1,5 @@
 /* One member's table statistics: sizes, reads and writes, and causes of slowness. */
-import { ask } from './api.js';
+import { get } from './api.js';
 import { card, el, facts } from './dom.js';
 import { bytes, count, percent, plural, rate } from './format.js';
 import { grid } from './grid.js';
@@ -12,7 +12,7 @@ const INTERVAL_MS = 3000;
 const WIDE_BYTES = 100 * 2 ** 20,
     TOMBSTONES = 1000;
 
-const isOwn = name => /^system(_|$)/.test(name);
+const isSystemKeyspace = name => /^system(_|$)/.test(name);
 
 /* Converts the response's tables to rows, with reads and writes per second since `before`. */
 function flatten(stats, before, seconds) {
@@ -64,7 +64,7 @@ const columns = [
         { minor: true },
     ),
     number(
-        'Widest',
+        'Largest partition',
         t =>
             warned(
                 bytes(t.compacted_partition_maximum_bytes),
@@ -91,7 +91,7 @@ const columns = [
         { minor: true },
     ),
     number(
-        'To compact',
+        'Pending compactions',
         t => count(t.pending_compactions),
         t => t.pending_compactions,
         { minor: true },
@@ -103,18 +103,15 @@ function details(t) {
         t.name,
         facts([
             ['On disk', bytes(t.space_used_live)],
-            ['Compressed to', percent(t.sstable_compression_ratio)],
-            [
-                'In memory, not flushed',
-                `${bytes(t.memtable_data_size)}, ${plural(t.memtable_row_count, 'row')}`,
-            ],
-            ['Partitions, about', count(t.number_of_partitions_estimate)],
+            ['Compression ratio', percent(t.sstable_compression_ratio)],
+            ['Memtable size', `${bytes(t.memtable_data_size)}, ${plural(t.memtable_row_count, 'row')}`],
+            ['Estimated partitions', count(t.number_of_partitions_estimate)],
             ['Estimated rows on disk', count(t.number_of_rows_estimate)],
             ['Mean partition size', bytes(t.compacted_partition_mean_bytes)],
-            ['Widest partition', bytes(t.compacted_partition_maximum_bytes)],
+            ['Largest partition', bytes(t.compacted_partition_maximum_bytes)],
             ['Tombstones', count(t.tombstone_count)],
-            ['Reads since the start', count(t.local_read_count)],
-            ['Writes since the start', count(t.local_write_count)],
+            ['Reads since startup', count(t.local_read_count)],
+            ['Writes since startup', count(t.local_write_count)],
             ['Bloom filter false positives', percent(t.bloom_filter_false_ratio)],
             ...Object.entries(t.secondary_indexes || {}).map(([name, index]) => [
                 `Index ${name}`,
@@ -128,7 +125,7 @@ function details(t) {
                 {
                     href: `#/cql/${encodeURIComponent(`SELECT * FROM ${quoted(t.keyspace)}.${quoted(t.table)} LIMIT 100`)}`,
                 },
-                'Look at its rows',
+                'Show rows',
             ),
         ),
     );
@@ -138,9 +135,9 @@ export function open(view, chosen) {
     const own = el('input', { type: 'checkbox', onchange: () => show() });
     const problem = el('p.error', { role: 'status', hidden: true });
     const place = el('div', { hidden: !chosen });
-    const node = memberSelect('As counted by', '', () => {
+    const node = memberSelect('Node', '', () => {
         last = null;
-        asking.again();
+        poller.again();
     });
     const table = grid({
         label: 'tables',
@@ -156,13 +153,13 @@ export function open(view, chosen) {
     function show() {
         const one = rows.find(t => t.name === chosen);
         place.replaceChildren(...(one ? [details(one)] : []));
-        table.update(rows.filter(t => own.checked || !isOwn(t.keyspace)));
+        table.update(rows.filter(t => own.checked || !isSystemKeyspace(t.keyspace)));
     }
 
-    async function look() {
+    async function refresh() {
         const from = node.value();
         try {
-            const stats = await ask('tablestats', [], from),
+            const stats = await get('tablestats', [], from),
                 now = performance.now();
             if (from !== node.value()) return; /* another member has been selected meanwhile */
             rows = flatten(stats, last?.rows, last ? (now - last.now) / 1000 : 1);
@@ -179,11 +176,11 @@ export function open(view, chosen) {
         place,
         card(
             'Tables',
-            el('div.fields', node.element, el('label.check', own, el('span', 'The node’s own, too'))),
+            el('div.fields', node.element, el('label.check', own, el('span', 'Include system tables'))),
             problem,
             table.element,
         ),
     );
-    const asking = repeat(look, INTERVAL_MS);
-    return { update: node.update, close: asking.close };
+    const poller = repeat(refresh, INTERVAL_MS);
+    return { update: node.update, close: poller.close };
 }

@@ -20,11 +20,11 @@ async function fetchTrace(id) {
         if (session) return { session, events: await query(events, id) };
         await new Promise(resolve => setTimeout(resolve, WAIT_MS));
     }
-    throw new Error('The trace has not been written yet: look for it in system_traces.sessions.');
+    throw new Error('The trace has not been written yet. Check later in system_traces.sessions.');
 }
 
 /* Returns [{what, node, from, to, problem}]. `to` is null if the response was not awaited. */
-export function asked(events) {
+export function parseSpans(events) {
     const spans = [];
     for (const { activity, source_elapsed: at } of events) {
         const [, what, verb, node, problem] =
@@ -42,12 +42,12 @@ export function asked(events) {
 function draw({ what, from, to, problem }, duration) {
     const until = to ?? duration;
     const kind = problem ? 'bad' : /WRITE|BATCH|ACCEPT|HINT|REPAIR/.test(what) ? 'write' : '';
-    const took = to === null ? 'not waited for' : micros(to - from);
+    const took = to === null ? 'not awaited' : micros(to - from);
     /* the label goes inside, after or before the bar, wherever it fits */
-    const room = until - from > 0.35 * duration ? 'wide' : until > 0.6 * duration ? 'late' : '';
+    const placement = until - from > 0.35 * duration ? 'wide' : until > 0.6 * duration ? 'late' : '';
     const element = el(
         'span',
-        { class: `span ${kind} ${to === null ? 'open' : ''} ${room}` },
+        { class: `span ${kind} ${to === null ? 'open' : ''} ${placement}` },
         el('i', `${what} ${took}${problem && `: ${problem}`}`),
     );
     element.style.setProperty('--from', `${(100 * from) / duration}%`);
@@ -65,7 +65,7 @@ function lanes(name, spans, duration) {
 
 function timeline({ session, events }) {
     const duration = Math.max(1, session.duration, ...events.map(event => event.source_elapsed));
-    const spans = asked(events);
+    const spans = parseSpans(events);
     const nodes = [...new Set(spans.map(span => span.node))].sort();
     const whole = { what: `by ${session.coordinator}:`, from: 0, to: duration, problem: '' };
     const of = node => spans.filter(span => span.node === node);
@@ -75,10 +75,10 @@ function timeline({ session, events }) {
         el(
             'ol.lanes',
             { 'aria-label': 'Replica requests and their durations' },
-            lanes('The statement', [whole], duration),
+            lanes('Statement', [whole], duration),
             nodes.flatMap(node => lanes(node, of(node), duration)),
         ),
-        el('details.steps', el('summary', 'Each step'), el('table', el('tbody', events.map(step)))),
+        el('details.steps', el('summary', 'Trace events'), el('table', el('tbody', events.map(step)))),
     );
 }
 
@@ -93,8 +93,8 @@ export function showTrace(id) {
 }
 
 const columns = [
-    { title: 'Begun', text: one => one.started_at.slice(0, 23) },
-    { title: 'Took', text: one => micros(one.duration), value: one => one.duration, number: true },
+    { title: 'Started', text: one => one.started_at.slice(0, 23) },
+    { title: 'Duration', text: one => micros(one.duration), value: one => one.duration, number: true },
     {
         title: 'Statement',
         text: one => el('a', { href: `#/cql/trace ${one.session_id}` }, one.parameters?.query || '?'),

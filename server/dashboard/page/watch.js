@@ -1,13 +1,13 @@
 /* The page's model of the cluster: the members according to gossip, and each member's requests and
  * latencies. Polling stops while the page is hidden. If the node does not respond, polling backs off
  * and the last known state is kept. */
-import { ask } from './api.js';
+import { get } from './api.js';
 import { between, merge, percentile, total } from './latencies.js';
 
 const INTERVAL_MS = 2000;
 const PAUSE_MS_MAX = 15000;
 /* The number of members polled at a time. Larger clusters are polled in rotation. */
-const ASKS_PER_INTERVAL = 20;
+const POLLS_PER_INTERVAL = 20;
 /* The maximum number of points in a history. */
 const POINTS_MAX = 450;
 const KINDS = ['read', 'write', 'range', 'cas_write'];
@@ -32,7 +32,7 @@ export const cluster = {
 
 const listeners = new Set();
 export const subscribe = fn => (listeners.add(fn), () => listeners.delete(fn));
-const tell = () => listeners.forEach(fn => fn());
+const notify = () => listeners.forEach(fn => fn());
 
 function newHistory() {
     return { time: [], reads: [], writes: [], p50: [], p99: [] };
@@ -46,23 +46,23 @@ function remember(history, point) {
 }
 
 /* Inserts a gap into the lines for a period without samples. */
-function breakOff(history) {
+function insertGap(history) {
     const last = history?.time.at(-1);
     if (last && history.reads.at(-1) !== null)
         remember(history, { time: last + 0.001, reads: null, writes: null, p50: null, p99: null });
 }
 
-const breakAllOff = () => [cluster.history, ...cluster.histories.values()].forEach(breakOff);
+const insertAllGaps = () => [cluster.history, ...cluster.histories.values()].forEach(insertGap);
 
 /* Members. */
 
-async function lookAtRing() {
-    const { cluster_name, epoch, nodes, ring } = await ask('ring');
+async function pollRing() {
+    const { cluster_name, epoch, nodes, ring } = await get('ring');
     Object.assign(cluster, { name: cluster_name, epoch, ring });
-    takeNodes(nodes);
+    updateNodes(nodes);
 }
 
-function takeNodes(nodes, gossip = []) {
+function updateNodes(nodes, gossip = []) {
     const gossiped = new Map(gossip.map(node => [node.address, node]));
     const before = new Map(cluster.nodes.map(node => [node.address, node]));
     cluster.nodes = nodes.map(node => ({
@@ -73,10 +73,10 @@ function takeNodes(nodes, gossip = []) {
     }));
 }
 
-async function lookAtMembers() {
-    const [status, gossip] = await Promise.all([ask('status'), ask('gossipinfo')]);
-    if (status.epoch !== cluster.epoch) await lookAtRing(); /* the ring's tokens refer to nodes by index */
-    else takeNodes(status.nodes, gossip);
+async function pollMembers() {
+    const [status, gossip] = await Promise.all([get('status'), get('gossipinfo')]);
+    if (status.epoch !== cluster.epoch) await pollRing(); /* the ring's tokens refer to nodes by index */
+    else updateNodes(status.nodes, gossip);
     cluster.repairWaitsFor = status.repair_waits_for;
 }
 
@@ -98,41 +98,41 @@ function summary(seconds, kinds, errors) {
     };
 }
 
-const errorsOf = answer => Object.values(answer.errors).reduce((sum, n) => sum + n, 0);
+const errorsOf = response => Object.values(response.errors).reduce((sum, n) => sum + n, 0);
 
-async function lookAtRequests(address) {
-    const answer = await ask('proxyhistograms', [], address).catch(() => null);
-    if (!answer?.errors) {
+async function pollRequests(address) {
+    const response = await get('proxyhistograms', [], address).catch(() => null);
+    if (!response?.errors) {
         /* the member does not respond, or its version does not report this */
         samples.delete(address);
         cluster.requests.delete(address);
-        breakOff(cluster.histories.get(address));
+        insertGap(cluster.histories.get(address));
         return;
     }
     const now = performance.now(),
         before = samples.get(address);
-    samples.set(address, { answer, now });
+    samples.set(address, { response, now });
     if (!before) return;
     const kinds = Object.fromEntries(
-        KINDS.map(name => [name, between(before.answer[name].buckets, answer[name].buckets)]),
+        KINDS.map(name => [name, between(before.response[name].buckets, response[name].buckets)]),
     );
-    const errors = Math.max(0, errorsOf(answer) - errorsOf(before.answer));
+    const errors = Math.max(0, errorsOf(response) - errorsOf(before.response));
     const latest = summary((now - before.now) / 1000, kinds, errors);
     cluster.requests.set(address, latest);
     if (!cluster.histories.has(address)) cluster.histories.set(address, newHistory());
     remember(cluster.histories.get(address), { time: Date.now() / 1000, ...latest });
 }
 
-async function lookAtAllRequests() {
+async function pollAllRequests() {
     const up = cluster.nodes.filter(node => node.status === 'Up').map(node => node.address);
-    const asked = new Set(
-        up.length <= ASKS_PER_INTERVAL
+    const polled = new Set(
+        up.length <= POLLS_PER_INTERVAL
             ? up
-            : Array.from({ length: ASKS_PER_INTERVAL }, (_, i) => up[(turn + i) % up.length]),
+            : Array.from({ length: POLLS_PER_INTERVAL }, (_, i) => up[(turn + i) % up.length]),
     );
-    if (up.includes(cluster.watched)) asked.add(cluster.watched);
-    turn += ASKS_PER_INTERVAL;
-    await Promise.all([...asked].map(lookAtRequests));
+    if (up.includes(cluster.watched)) polled.add(cluster.watched);
+    turn += POLLS_PER_INTERVAL;
+    await Promise.all([...polled].map(pollRequests));
     for (const address of cluster.requests.keys())
         if (!up.includes(address)) cluster.requests.delete(address);
     const latest = [...cluster.requests.values()];
@@ -154,26 +154,26 @@ let timer = 0,
     running = false,
     pauseMs = INTERVAL_MS;
 
-async function look() {
+async function refresh() {
     if (running || document.hidden) return;
     running = true;
     clearTimeout(timer);
     try {
-        await (cluster.nodes.length ? lookAtMembers() : lookAtRing());
+        await (cluster.nodes.length ? pollMembers() : pollRing());
         cluster.silentSince = 0;
         pauseMs = INTERVAL_MS;
-        tell();
-        await lookAtAllRequests();
-        tell();
+        notify();
+        await pollAllRequests();
+        notify();
     } catch (error) {
         cluster.silentSince ||= Date.now();
         cluster.problem = error.message;
-        breakAllOff();
+        insertAllGaps();
         pauseMs = Math.min(PAUSE_MS_MAX, pauseMs * 1.5);
-        tell();
+        notify();
     } finally {
         running = false;
-        if (!document.hidden) timer = setTimeout(look, pauseMs);
+        if (!document.hidden) timer = setTimeout(refresh, pauseMs);
     }
 }
 
@@ -181,10 +181,10 @@ export function start() {
     document.addEventListener('visibilitychange', () => {
         clearTimeout(timer);
         samples.clear(); /* rates would otherwise cover the whole time that the page was hidden */
-        breakAllOff();
-        look();
+        insertAllGaps();
+        refresh();
     });
-    return look();
+    return refresh();
 }
 
 /* Calls fn now and then periodically, for a view that needs more data while it is open. close() stops
