@@ -15,9 +15,9 @@ AC_ARG_ENABLE([asan], [AS_HELP_STRING([--enable-asan], [build with the address s
 AC_ARG_ENABLE([tsan], [AS_HELP_STRING([--enable-tsan], [build with the thread sanitizer])])
 AC_ARG_ENABLE([ubsan], [AS_HELP_STRING([--enable-ubsan], [build with the undefined-behaviour sanitizer])])
 AC_ARG_ENABLE([fuzzers], [AS_HELP_STRING([--enable-fuzzers], [build the libFuzzer targets (needs clang)])])
-AC_ARG_ENABLE([slow-tests], [AS_HELP_STRING([--enable-slow-tests], [make check runs the slow tests, too, as ./runtests does])])
+AC_ARG_ENABLE([slow-tests], [AS_HELP_STRING([--enable-slow-tests], [also run the slow tests in make check, as ./runtests does])])
 AC_ARG_ENABLE([werror], [AS_HELP_STRING([--enable-werror], [treat warnings as errors (CI)])])
-AC_ARG_WITH([rocksdb], [AS_HELP_STRING([--with-rocksdb=DIR], [a RocksDB release build to measure beside us in bench/])])
+AC_ARG_WITH([rocksdb], [AS_HELP_STRING([--with-rocksdb=DIR], [compare with the RocksDB release build in DIR in the benchmarks])])
 
 SAN=""
 AS_IF([test "x$enable_asan" = xyes], [SAN="$SAN -fsanitize=address"])
@@ -48,10 +48,10 @@ PKG_CHECK_MODULES([XXHASH], [libxxhash])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([EDIT], [libedit])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15])
-AC_CHECK_HEADERS([gmp.h nettle/nettle-meta.h snappy-c.h sys/epoll.h zlib.h], [], [AC_MSG_ERROR([a header is missing: run ./quickstart or see docs/dependencies.md])])
+AC_CHECK_HEADERS([gmp.h nettle/nettle-meta.h snappy-c.h sys/epoll.h zlib.h], [], [AC_MSG_ERROR([a required header is missing: run ./quickstart or see docs/dependencies.md])])
 AC_CHECK_PROGS([RE2C], [re2c])
 AC_CHECK_PROGS([LEMON], [lemon])
-AS_IF([test -z "$RE2C" || test -z "$LEMON"], [AC_MSG_ERROR([re2c and lemon are needed: apt install re2c lemon])])
+AS_IF([test -z "$RE2C" || test -z "$LEMON"], [AC_MSG_ERROR([re2c and lemon are required: apt install re2c lemon])])
 AC_CHECK_PROGS([SQLITE3], [sqlite3])
 AC_PROG_CXX
 

@@ -1,4 +1,5 @@
-# packaging/: `make wheel` for pip, `make npm-package`, `make deb` and `make image` (a container's), in packages/ of the build folder.
+# packaging/: `make wheel` for pip, `make npm-package`, `make deb` and `make image` (a container image).
+# The results are in packages/ of the build directory.
 packaged_native = packages/native/ringlet.so
 $(packaged_native): ringlet$(EXEEXT) ringlet.so packaging/native/build packaging/native/newer.c
 	$(AM_V_GEN)CC='$(CC)' PROGRAM='$(ringlet_OBJECTS)' ARCHIVES='.libs/libvtab.a .libs/libtools.a $(SERVER_LIBS:%.la=.libs/%.a)' \

@@ -28,12 +28,12 @@ CREATE VIRTUAL TABLE stations USING ringlet(keyspace='demo', location TEXT PRIMA
 INSERT INTO stations VALUES ('Seattle', '{"airport": "SEA", "sensor": "ASOS"}'), ('New York', '{"airport": "JFK"}');
 SELECT location, tags ->> '$.airport' AS airport FROM stations WHERE location IN ('Seattle', 'New York');
 
--- Change a row, remove one; a row with a time to live goes by itself
+-- Change a row, remove one; a row with a time to live (TTL) expires automatically
 UPDATE weather SET weather = 'storm' WHERE location = 'Seattle' AND date = '2015-12-31';
 DELETE FROM weather WHERE location = 'Seattle' AND date = '2015-12-30';
 INSERT INTO weather(location, date, weather, ttl) VALUES ('Seattle', '2016-01-01', 'forecast', 3600);
 SELECT date, weather, ttl > 3500 AS expires FROM weather WHERE location = 'Seattle' AND date >= '2015-12-29' ORDER BY date DESC;
 
--- A query that would read every partition is refused, and says what to do
+-- A query that would read every partition is rejected with an error that gives the remedy
 SELECT date, location FROM weather WHERE temp_max > 35;
 SELECT date, location, temp_max FROM weather WHERE temp_max > 35 AND allow_filtering = 1 ORDER BY date;

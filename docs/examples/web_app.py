@@ -1,4 +1,4 @@
-"""A guestbook: web workers that fork, one data directory, no server.
+"""A guestbook whose forked web workers share one data directory, without a database server.
 
     pip install flask gunicorn
     RINGLET=$PWD/build/ringlet gunicorn --chdir docs/examples --preload --workers 4 web_app:app
@@ -13,7 +13,7 @@ from flask import Flask, jsonify, request
 
 app = Flask(__name__)
 
-# Opened once, before gunicorn forks: each worker goes on with it.
+# The connection is opened once, before gunicorn forks, and each worker inherits it.
 db = sqlite3.connect(os.environ.get("BOOK", "book.db"), isolation_level=None)
 db.enable_load_extension(True)
 db.load_extension(os.environ["RINGLET"])
@@ -21,7 +21,7 @@ db.execute("SELECT ringlet_cql('CREATE KEYSPACE IF NOT EXISTS book WITH replicat
            "{''class'': ''SimpleStrategy'', ''replication_factor'': 1}')")
 db.execute("SELECT ringlet_cql('CREATE TABLE IF NOT EXISTS book.lines (year int, at timestamp, "
            "name text, text text, PRIMARY KEY (year, at, name)) WITH CLUSTERING ORDER BY (at DESC, name ASC)')")
-# Tables by this name lock no file: writers do not wait for each other.
+# Imported tables do not lock the database file, so writers do not wait for each other.
 db.execute("SELECT ringlet_import('book')")
 
 

@@ -16,18 +16,18 @@ const month = (date) => date.toISOString().slice(0, 7);
 
 class Chat {
     constructor(client) {
-        this.ask = async (query, ...values) => (await client.execute(query, values, { prepare: true })).rows;
+        this.execute = async (query, ...values) => (await client.execute(query, values, { prepare: true })).rows;
         this.count = (queries) => client.batch(queries, { prepare: true, counter: true });
     }
 
     async join(room, member) {
-        await this.ask('INSERT INTO chat.members (room, member) VALUES (?, ?)', room, member);
+        await this.execute('INSERT INTO chat.members (room, member) VALUES (?, ?)', room, member);
     }
 
-    async say(room, author, text) {
+    async post(room, author, text) {
         const id = types.TimeUuid.now();
-        await this.ask('INSERT INTO chat.messages (room, month, id, author, text) VALUES (?, ?, ?, ?, ?)', room, month(id.getDate()), id, author, text);
-        const members = await this.ask('SELECT member FROM chat.members WHERE room = ?', room);
+        await this.execute('INSERT INTO chat.messages (room, month, id, author, text) VALUES (?, ?, ?, ?, ?)', room, month(id.getDate()), id, author, text);
+        const members = await this.execute('SELECT member FROM chat.members WHERE room = ?', room);
         const others = members.filter(({ member }) => member !== author);
         const query = 'UPDATE chat.unread SET messages = messages + 1 WHERE member = ? AND room = ?';
         if (others.length)
@@ -38,26 +38,26 @@ class Chat {
     // Returns the newest fifty messages of this month and the last. A counter cannot be set, so the count that was read
     // is subtracted, and messages posted meanwhile stay unread.
     async read(room, member) {
-        const [unread] = await this.ask('SELECT messages FROM chat.unread WHERE member = ? AND room = ?', member, room);
+        const [unread] = await this.execute('SELECT messages FROM chat.unread WHERE member = ? AND room = ?', member, room);
         const last = new Date();
         last.setUTCDate(0);
         const query = 'SELECT id, author, text FROM chat.messages WHERE room = ? AND month IN (?, ?) PER PARTITION LIMIT 50';
-        const rows = await this.ask(query, room, month(new Date()), month(last));
+        const rows = await this.execute(query, room, month(new Date()), month(last));
         if (unread)
-            await this.ask('UPDATE chat.unread SET messages = messages - ? WHERE member = ? AND room = ?', unread.messages, member, room);
+            await this.execute('UPDATE chat.unread SET messages = messages - ? WHERE member = ? AND room = ?', unread.messages, member, room);
         const messages = rows.map(({ id, author, text }) => ({ at: id.getDate(), author, text }));
         return messages.sort((a, b) => b.at - a.at).slice(0, 50);
     }
 
     async unread(member) {
-        const rows = await this.ask('SELECT room, messages FROM chat.unread WHERE member = ?', member);
+        const rows = await this.execute('SELECT room, messages FROM chat.unread WHERE member = ?', member);
         return Object.fromEntries(rows.map(({ room, messages }) => [room, Number(messages)]));
     }
 }
 
 // POST /rooms/ROOM/MEMBER posts its body as a message, or only joins if it is empty. GET returns the messages. GET
 // /unread/MEMBER returns the unread counts.
-async function answer(chat, request) {
+async function handle(chat, request) {
     const [, what, ...names] = request.url.split('/').map(decodeURIComponent);
     if (request.method === 'GET' && what === 'unread' && names.length === 1)
         return chat.unread(names[0]);
@@ -69,10 +69,10 @@ async function answer(chat, request) {
     for await (const part of request.setEncoding('utf8')) {
         text += part;
         if (text.length > 10000)
-            throw new Error('a message has at most 10,000 characters');
+            throw new Error('a message must not exceed 10,000 characters');
     }
     await chat.join(...names);
-    return text ? chat.say(...names, text) : {};
+    return text ? chat.post(...names, text) : {};
 }
 
 (async () => {
@@ -83,7 +83,7 @@ async function answer(chat, request) {
     const queryOptions = { consistency: types.consistencies.localQuorum };
     const chat = new Chat(new Client({ contactPoints, localDataCenter, protocolOptions: { port }, queryOptions }));
     const server = http.createServer(async (request, response) => {
-        const found = await answer(chat, request).catch((error) => ({ error: error.message }));
+        const found = await handle(chat, request).catch((error) => ({ error: error.message }));
         response.statusCode = found === undefined ? 404 : found.error ? 500 : 200;
         response.end(`${JSON.stringify(found ?? { error: 'GET or POST /rooms/ROOM/MEMBER, GET /unread/MEMBER' })}\n`);
     });

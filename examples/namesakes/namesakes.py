@@ -14,7 +14,7 @@ SCHEMA = [
 ]
 
 # Scans all places and stores the result in another table of the cluster.
-# The connector goes by the names of columns, not by their order.
+# The connector matches columns by name, not by position.
 COUNT_STATES = """
 INSERT INTO ringlet.atlas.names
 SELECT city, count(DISTINCT state) AS states FROM ringlet.atlas.places GROUP BY city
@@ -51,7 +51,7 @@ with ringlet.Cluster(3) as cluster:
         zip_codes.select("city", "state", "zip_code", "county").writeTo("ringlet.atlas.places").append()
 
         places = spark.table("ringlet.atlas.places")
-        print(places.count(), "postal codes, read in", places.rdd.getNumPartitions(), "parts")
+        print(places.count(), "postal codes, read in", places.rdd.getNumPartitions(), "splits")
 
         spark.sql(COUNT_STATES)
         spark.table("ringlet.atlas.names").orderBy("states", "city", ascending=[False, True]).show(5)

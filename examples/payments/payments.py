@@ -8,7 +8,7 @@ from multiprocessing import get_context
 import ringlet
 
 CUSTOMERS, SHOPS = ["ann", "bob", "cem", "dora"], ["books", "cafe", "tools"]
-BALANCE, PRICE = 100, 10  # everybody can pay ten times, and will try to eighteen times
+BALANCE, PRICE = 100, 10  # each customer can afford ten of eighteen orders
 
 SCHEMA = [
     "CREATE KEYSPACE bank WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
@@ -30,7 +30,7 @@ SELECT sum(balance), min(balance), count(*) FILTER (WHERE balance <> should) FRO
 
 
 def connect(url):
-    db = ringlet.connect(isolation_level=None)  # None: a transaction begins where we say BEGIN
+    db = ringlet.connect(isolation_level=None)  # transactions begin only with an explicit BEGIN
     db.execute("SELECT ringlet_connect(?)", (url,))
     db.execute("SELECT ringlet_import('bank')")
     return db
@@ -38,7 +38,7 @@ def connect(url):
 
 def pay(db, id, payer, payee, amount):
     """Transfer money, at most once per id. Return False if the payer's balance is too low."""
-    with db:  # COMMIT at its end, ROLLBACK after an error
+    with db:  # commits at the end of the block, or rolls back after an error
         db.execute("BEGIN")
         if db.execute("SELECT id FROM bank.payments WHERE id = ?", (id,)).fetchone():
             return True  # this order was paid before
@@ -51,7 +51,7 @@ def pay(db, id, payer, payee, amount):
         return True
 
 
-def pay_surely(db, *order):
+def pay_with_retry(db, *order):
     """Retry after a conflict or a lost response. The id makes the retry safe."""
     for attempt in range(100):
         try:
@@ -66,7 +66,7 @@ def shop(url, name):
     db = connect(url)
     orders = [(f"{name}-{customer}-{number}", customer) for customer in CUSTOMERS for number in range(6)] * 2
     random.shuffle(orders)
-    return len({id for id, customer in orders if pay_surely(db, id, customer, name, PRICE)})
+    return len({id for id, customer in orders if pay_with_retry(db, id, customer, name, PRICE)})
 
 
 if __name__ == "__main__":
@@ -81,7 +81,7 @@ if __name__ == "__main__":
         first = "SELECT 1 FROM bank.payments WHERE allow_filtering = 1 LIMIT 1"
         while not db.execute(first).fetchone() and not any(each.done() for each in shops):
             time.sleep(0.01)
-        cluster.kill(3)  # in the middle of it
+        cluster.kill(3)  # while payments are in progress
         print(sum(each.result() for each in shops), "of 72 orders were paid")
         total, least, wrong = db.execute(AUDIT).fetchone()
-        print(f"all accounts together: {total}; the poorest: {least}; not as the payments say: {wrong}")
+        print(f"total balance: {total}; lowest balance: {least}; balances that disagree with the payments: {wrong}")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python
-"""Django's commands, with the settings of this project."""
+"""Runs Django's management commands with this project's settings."""
 
 import os
 import sys

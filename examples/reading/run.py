@@ -29,7 +29,7 @@ READERS = {
 
 
 class Browser:
-    """Keeps cookies and follows links; a page that is an error raises HTTPError."""
+    """Keeps cookies and follows links. An error response raises HTTPError."""
 
     def __init__(self, site):
         self.site = site
@@ -49,7 +49,7 @@ class Browser:
         self.open(path, urlencode(fields).encode())
 
     def read(self, element):
-        """What the page says there, line by line."""
+        """Return the text of an element of the page as a list of lines."""
         inside = re.search(f"<{element}.*?</{element}>", self.page, re.DOTALL)[0]
         return [line.strip() for line in unescape(re.sub("<.*?>", "", inside)).splitlines() if line.strip()]
 
@@ -62,9 +62,9 @@ def first_evening(browser, name, story):
 
 
 def second_evening(browser):
-    """Go on where the first one ended. Returns where the new chapter came from."""
+    """Continue from the saved position. Return the Cache-Status of the next chapter."""
     browser.open("/")
-    browser.follow("Go on reading")
+    browser.follow("Continue reading")
     return browser.follow("next")
 
 
@@ -109,13 +109,13 @@ with ExitStack() as stack:
         opened = 0
         while opened < 18:  # two chapters by each reader of the three most read stories
             time.sleep(0.1)  # the worker counts every five seconds
-            assert worker.poll() is None, "the worker has ended"
+            assert worker.poll() is None, "the worker has exited"
             visitor.open("/")
             opened = sum(int(times) for times in re.findall(r"opened (\d+) times", visitor.page))
         print("Most read on the first evening", *visitor.read("ol"), sep="\n  ")
 
         evening = pool.map(second_evening, readers)
-        cluster.kill(3)  # in the middle of it
+        cluster.kill(3)  # while requests are in progress
         found = Counter(evening)
         print("The next chapters, which nobody had opened before, while a node dies")
         print(f"  from the cache: {found['Redis; hit']}, from the database: {found['Redis; fwd=miss']}")

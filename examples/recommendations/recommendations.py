@@ -2,7 +2,7 @@
 
 import ringlet
 
-# Eighteen women of Natchez, Mississippi, and which of fourteen social events each came to, in a year of the 1930s
+# Eighteen women of Natchez, Mississippi, and which of fourteen social events each attended in one year of the 1930s
 # (Davis, Gardner, Gardner: Deep South, Chicago 1941).
 ATTENDANCE = """
 Evelyn Jefferson: 1 2 3 4 5 6 8 9

@@ -12,7 +12,7 @@ from cassandra.concurrent import execute_concurrent_with_args
 RECORDS = Path(__file__).resolve().parents[2] / "docs/data/weather.csv"
 
 KEYSPACE = "CREATE KEYSPACE weather WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
-# A partition for each station and year: it stays small for as long as the station lives.
+# One partition per station and year keeps partitions small, however long a station runs.
 TABLE = """CREATE TABLE weather.days (station text, year int, day date, rain double, highest double,
     PRIMARY KEY ((station, year), day))"""
 
@@ -25,7 +25,7 @@ WITH dry AS (
 SELECT station, count(*) AS days, min(day), max(day) FROM dry GROUP BY station, spell ORDER BY days DESC LIMIT 3
 """
 
-# A day beside the mean of the week before it.
+# Compares each day's high with the mean of the preceding week.
 COLD_FRONTS = """
 SELECT station, day, highest, round(week, 1) FROM (
     SELECT station, day, highest, avg(highest) OVER (PARTITION BY station ORDER BY day ROWS BETWEEN 7 PRECEDING AND 1 PRECEDING) AS week
@@ -35,7 +35,7 @@ SELECT station, day, highest, round(week, 1) FROM (
 
 
 def station(cluster, name):
-    """One device: a client of its own, which sends its days and knows nothing of SQL."""
+    """Simulate one device, which writes its records through its own CQL client."""
     with Cluster(cluster.contact_points, port=cluster.port) as client:
         session = client.connect("weather")
         insert = session.prepare("INSERT INTO days (station, year, day, rain, highest) VALUES (?, ?, ?, ?, ?)")
@@ -57,16 +57,16 @@ with ringlet.Cluster(3) as cluster:
     cluster.execute(TABLE)
     with ThreadPoolExecutor() as devices:
         list(devices.map(lambda name: station(cluster, name), names))
-    cluster.kill(3)  # QUORUM goes on with two of three
+    cluster.kill(3)  # two of three replicas still form a quorum
 
     db = cluster.connect()
     db.execute("SELECT ringlet_import('weather')")
-    db.execute("CREATE TABLE partitions (station TEXT, year INT)")  # a local table: which partitions to ask for
+    db.execute("CREATE TABLE partitions (station TEXT, year INT)")  # a local table that lists the partitions to read
     db.executemany("INSERT INTO partitions VALUES (?, ?)", [(name, year) for name in names for year in range(2012, 2016)])
 
-    print("The longest times without rain")
+    print("The longest dry spells")
     for name, days, first, last in db.execute(DRY_SPELLS):
         print(f"  {name:<10} {days} days, from {first} to {last}")
-    print("The coldest days, beside the week before")
+    print("The coldest days relative to the preceding week")
     for name, day, highest, week in db.execute(COLD_FRONTS):
         print(f"  {name:<10} {day}: {highest} degrees after {week}")

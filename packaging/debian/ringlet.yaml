@@ -1,5 +1,6 @@
-# The node that `systemctl start ringlet` runs. Options have cassandra.yaml's names: `ringlet config --config /etc/ringlet/ringlet.yaml`
-# says what each does, and what is in force. After a change: systemctl restart ringlet.
+# Configuration of the node that `systemctl start ringlet` runs. Options have the same names as in cassandra.yaml.
+# `ringlet config --config /etc/ringlet/ringlet.yaml` describes each option and shows its effective value.
+# Run `systemctl restart ringlet` after a change.
 
 # cluster_name: Test Cluster
 

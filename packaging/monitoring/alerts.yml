@@ -8,13 +8,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.peer }} is down"
-          description: Others keep hints for it for max_hint_window; deletions wait for it. Start it, or replace it (operations.md, Replace a dead node).
+          description: The other nodes store hints for it for up to max_hint_window, and tombstones are not purged while it is down. Start it or replace it (operations.md, Replace a dead node).
       - alert: RingletWritesRefused
         expr: ringlet_store_stopped == 1 or ringlet_store_disk_full == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} takes no writes"
-          description: Its disk is full, or a write or sync of its commit log has failed. The log says which; after a failure it wants a restart.
+          summary: "{{ $labels.instance }} is rejecting writes"
+          description: Its disk is full, or a write or sync of its commit log has failed. See its log for the cause. Restart the node after a commit log failure.
       - alert: RingletNotReady
         expr: ringlet_degraded == 1 and on (instance) ringlet_ready == 0
         for: 1m
@@ -40,36 +40,36 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: more than one request in a hundred fails"
+          summary: "{{ $labels.instance }}: more than 1% of requests are failing"
       - alert: RingletSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ringlet_request_latency_seconds_bucket{type=~"read|write"}[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: one request in a hundred takes more than half a second"
+          summary: "{{ $labels.instance }}: p99 latency is above 500 ms"
       - alert: RingletHintsRefused
         expr: increase(ringlet_hints_refused_total[10m]) > 0 or increase(ringlet_hints_expired_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} keeps no more hints for a node that is down"
-          description: What it misses now comes by the next repair.
+          summary: "{{ $labels.instance }} is dropping hints for a node that is down"
+          description: That node will receive the missed writes during the next repair.
       - alert: RingletRepairsWait
         expr: time() - ringlet_repaired_timestamp_seconds > 8 * 86400 and ringlet_repaired_timestamp_seconds > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "No deletion was forgotten for more than eight days"
-          description: A replica has not taken part in repairs. ringlet status names it, and what to do.
+          summary: "Tombstone purging has been waiting for repair for more than eight days"
+          description: A replica has not taken part in repairs. Run ringlet status to find the replica and the remedy.
       - alert: RingletClock
         expr: abs(ringlet_clock_offset_seconds) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: its clock is off by {{ $value | humanizeDuration }}"
-          description: The last write wins by its timestamp. Beyond clock_offset_fail_threshold the node coordinates no writes.
+          summary: "{{ $labels.instance }}: the clock is off by {{ $value | humanizeDuration }}"
+          description: Conflicts are resolved by timestamp (last write wins). The node stops coordinating writes if the offset exceeds clock_offset_fail_threshold.
       - alert: RingletCompactionsBehind
         expr: sum by (instance) (ringlet_table_compactions_pending) > 100
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value }} compactions wait"
+          summary: "{{ $labels.instance }}: {{ $value }} compactions are pending"

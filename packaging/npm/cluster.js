@@ -37,12 +37,12 @@ class Cluster {
         const where = port ? ['--port', String(port), 'cluster', 'run'] : ['cluster', 'run', '--any-port'];
         // Use a separate session, so that Ctrl-C reaches only the test, which may need its nodes to clean up.
         const child = spawn(program, ['--json', ...where, ...shape], { detached: true });
-        let said = '';
-        child.stderr.on('data', (text) => (said += text));
-        child.stdin.on('error', () => {}); // it has ended by itself
+        let stderr = '';
+        child.stderr.on('data', (text) => (stderr += text));
+        child.stdin.on('error', () => {}); // the child has already exited
         const line = await firstLine(child);
         if (line === null)
-            throw new Error(said.trim() || `${program} said nothing`);
+            throw new Error(stderr.trim() || `${program} exited without output`);
         const about = JSON.parse(line);
         cluster.#child = child;
         cluster.#ended = new Promise((resolve) => child.once('close', resolve));
@@ -51,7 +51,7 @@ class Cluster {
         cluster.contactPoints = about.nodes.map(hostOf);
         cluster.localDataCenter = about.nodes[0].dc;
         cluster.url = 'http://' + about.nodes.map((node) => node.address).join(',');
-        // A cluster that was forgotten keeps no process alive.
+        // A cluster that was never closed must not keep this process alive.
         for (const handle of [child, child.stdin, child.stdout, child.stderr])
             handle.unref();
         return cluster;
@@ -73,15 +73,15 @@ class Cluster {
         const body = { query, values, consistency };
         const rows = [];
         do {
-            const answer = await this.#ask('/api/v1/cql', { Authorization: `Bearer ${secret}` }, JSON.stringify(body));
-            rows.push(...(answer.rows ?? []));
-            body.paging_state = answer.paging_state;
+            const result = await this.#post('/api/v1/cql', { Authorization: `Bearer ${secret}` }, JSON.stringify(body));
+            rows.push(...(result.rows ?? []));
+            body.paging_state = result.paging_state;
         } while (body.paging_state);
         return rows;
     }
 
     // Uses the first node that accepts the connection. A refused connection has no effect. A paused node also accepts.
-    async #ask(where, headers, body) {
+    async #post(where, headers, body) {
         for (const host of this.url.slice('http://'.length).split(',')) {
             if (this.#paused.includes(host.slice(0, host.lastIndexOf(':'))))
                 continue;
@@ -93,16 +93,16 @@ class Cluster {
                     continue;
                 throw error;
             }
-            const answer = await response.json();
+            const result = await response.json();
             if (!response.ok)
-                throw new Error(answer.error);
-            return answer;
+                throw new Error(result.error);
+            return result;
         }
-        throw new Error('no node of the cluster runs: start one, cluster.startNode(1)');
+        throw new Error('no node of the cluster is running; start one with cluster.startNode(1)');
     }
 
     async nodes() {
-        return JSON.parse(await this.#order('status')).nodes.map((node) => ({
+        return JSON.parse(await this.#run('status')).nodes.map((node) => ({
             name: node.name,
             host: hostOf(node),
             state: node.state,
@@ -119,14 +119,14 @@ class Cluster {
     resume(node) { return this.#change('resume', node); }
 
     async #change(command, node) {
-        const { nodes } = JSON.parse(await this.#order(command, String(node)));
+        const { nodes } = JSON.parse(await this.#run(command, String(node)));
         this.#paused = nodes.filter(({ state }) => state === 'paused').map(hostOf);
     }
 
-    async #order(command, ...nodes) {
+    async #run(command, ...nodes) {
         try {
-            const order = ['--json', 'cluster', command, '--dir', this.directory, ...nodes];
-            return (await promisify(execFile)(program, order)).stdout;
+            const args = ['--json', 'cluster', command, '--dir', this.directory, ...nodes];
+            return (await promisify(execFile)(program, args)).stdout;
         } catch (error) {
             throw new Error(error.stderr?.trim() || error.message);
         }

@@ -1,12 +1,12 @@
-// Where the package has its program and its extension.
+// The paths of the program and the extension in this package.
 'use strict';
 const path = require('path');
 
 const native = path.join(__dirname, 'native', 'ringlet', 'native');
 
 module.exports = {
-    // Said when the system cannot take them: a package that was copied to another kind of machine.
-    madeFor: 'this package is for Linux on x86-64 with glibc 2.28 or newer',
+    // Added to errors if the binaries cannot be loaded, as when the package was copied to another platform.
+    madeFor: 'this package requires Linux on x86-64 with glibc 2.28 or newer',
     program: path.join(native, 'bin', 'ringlet'),
     extension: path.join(native, 'lib', 'ringlet', 'ringlet.so'),
 };

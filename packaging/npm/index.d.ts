@@ -1,4 +1,4 @@
-/** What `load` takes: a Database of better-sqlite3, or a DatabaseSync of node:sqlite that was opened with `allowExtension`. */
+/** The argument of `load`: a better-sqlite3 Database, or a node:sqlite DatabaseSync opened with `allowExtension`. */
 export interface ExtensibleDatabase {
     loadExtension(path: string): unknown;
 }
@@ -7,9 +7,9 @@ export interface ExtensibleDatabase {
  * disabled. */
 export function load<Database extends ExtensibleDatabase>(db: Database): Database;
 
-/** The extension, for other hosts: `.load PATH` in SQLite's shell. */
+/** The path of the extension, for other hosts such as `.load PATH` in SQLite's shell. */
 export const extension: string;
-/** The program `ringlet`. */
+/** The path of the `ringlet` program. */
 export const program: string;
 
 /** A node's state when `nodes` was called. */
@@ -19,7 +19,7 @@ export interface Node {
     state: 'running' | 'stopped' | 'paused' | 'in-use';
     dataCenter: string;
     rack: string;
-    /** 0: none. */
+    /** 0 if the node has no process. */
     processId: number;
 }
 
@@ -27,35 +27,37 @@ export interface Node {
  * killed. */
 export class Cluster {
     /**
-     * Start `n` nodes (3); ready when the promise is kept. Any number of clusters live side by side.
-     * `dc`: nodes by data centre instead, as "paris:2,rome:1". `options`: of all nodes, by cassandra.yaml's names. `port`: a fixed one for HTTP, with CQL as far above 9042 as it is above 7000.
-     * Rejects with the end of the log when a node does not start.
+     * Start `n` nodes (default 3). The promise resolves when they are ready. Any number of clusters can run at once.
+     * `dc` replaces `n` with the number of nodes in each data centre, such as "paris:2,rome:1".
+     * `options` apply to all nodes and are named as in cassandra.yaml.
+     * `port` is a fixed HTTP port. The CQL port is 2042 higher, so 7000 selects the default ports 7000 and 9042.
+     * If a node does not start, the promise is rejected with the end of its log.
      */
     static start(n?: number, options?: { dc?: string; options?: Record<string, string | number | boolean>; port?: number }): Promise<Cluster>;
-    /** What cassandra-driver's Client wants, with `protocolOptions: { port }`. */
+    /** Options for cassandra-driver's Client, together with `protocolOptions: { port }`. */
     readonly contactPoints: string[];
     readonly localDataCenter: string;
-    /** The port for CQL, of all nodes. */
+    /** The CQL port of all nodes. */
     readonly port: number;
-    /** For `ringlet_connect(…)` in SQL. */
+    /** The URL to pass to `ringlet_connect(…)` in SQL. */
     readonly url: string;
     /** Contains the nodes' logs, `nodeN/log`, until the cluster is closed. */
     readonly directory: string;
 
-    /** End the nodes and remove their data. */
+    /** Stop the nodes and remove their data. */
     close(): Promise<void>;
     [Symbol.asyncDispose](): Promise<void>;
-    /** Run a statement of CQL without a driver; values and rows as `toJson` has them. */
+    /** Run a CQL statement without a driver. Values and rows have the format of `toJson`. */
     execute(query: string, values?: unknown[], options?: { consistency?: string }): Promise<Record<string, unknown>[]>;
     nodes(): Promise<Node[]>;
-    /** SIGKILL to node 2, "node2" or "127.0.0.2". */
+    /** Send SIGKILL to a node, specified as 2, "node2" or "127.0.0.2". */
     kill(node: number | string): Promise<void>;
-    /** Drain a node, and end it. */
+    /** Drain a node and stop it. */
     stop(node: number | string): Promise<void>;
-    /** Start one that was stopped or killed. */
+    /** Start a node that was stopped or killed. */
     startNode(node: number | string): Promise<void>;
     /** Send SIGSTOP to simulate a hung node. `execute` then uses other nodes. */
     pause(node: number | string): Promise<void>;
-    /** SIGCONT. */
+    /** Send SIGCONT to resume a paused node. */
     resume(node: number | string): Promise<void>;
 }

@@ -4,22 +4,22 @@ const { Cluster } = require('./cluster');
 const { extension, madeFor, program } = require('./files');
 
 function load(db) {
-    // Of these two only node:sqlite has a switch, and refuses when it was opened without.
+    // Only node:sqlite has this switch. It throws if the database was opened without allowExtension.
     const hasSwitch = typeof db.enableLoadExtension === 'function';
     if (typeof db.loadExtension !== 'function')
-        throw new TypeError('ringlet.load takes a Database of better-sqlite3 or a DatabaseSync of node:sqlite');
+        throw new TypeError('ringlet.load requires a better-sqlite3 Database or a node:sqlite DatabaseSync');
     try {
         if (hasSwitch)
             db.enableLoadExtension(true);
     } catch (error) {
-        throw new Error('this database was opened without extensions: new DatabaseSync(path, { allowExtension: true })', {
+        throw new Error('extensions are disabled; open the database with new DatabaseSync(path, { allowExtension: true })', {
             cause: error,
         });
     }
     try {
         db.loadExtension(extension);
     } catch (error) {
-        if (/GLIBC|ELF|shared object|file too short/.test(error.message)) // the linker's words
+        if (/GLIBC|ELF|shared object|file too short/.test(error.message)) // errors of the dynamic linker
             throw new Error(`${error.message}: ${madeFor}`, { cause: error });
         throw error;
     } finally {

@@ -1,4 +1,4 @@
-"""Puts the program and the extension into the wheel; `make wheel` builds them and says where they are."""
+"""Adds the program and the extension to the wheel. `make wheel` builds them and passes their location."""
 
 import os
 from pathlib import Path
@@ -12,8 +12,8 @@ class NativeHook(BuildHookInterface):
         root = Path(self.root)
         native = Path(os.environ.get("RINGLET_NATIVE", root / "../../build/packages/native"))
         if not (native / "ringlet.so").exists():
-            raise SystemExit(f"{native}/ringlet.so is not there: run `make wheel` in the build folder")
-        # The same files for every Python 3. auditwheel puts the name of the C library's version in the place of "linux".
+            raise SystemExit(f"{native}/ringlet.so does not exist: run `make wheel` in the build directory")
+        # The files work with every Python 3. auditwheel replaces "linux" with the manylinux tag of the glibc version.
         build_data["pure_python"] = False
         build_data["tag"] = "py3-none-" + get_platform().replace("-", "_").replace(".", "_")
         build_data["force_include"].update(

@@ -1,4 +1,4 @@
-"""The worker's and the web server's tasks go through the same application of Celery."""
+"""The worker and the web server use the same Celery application."""
 
 from reading.celery import app as celery_app
 

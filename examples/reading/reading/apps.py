@@ -5,7 +5,7 @@ from django.apps import AppConfig
 from django.conf import settings
 from django.db.backends.signals import connection_created
 
-# Nothing, before a migration has made the keyspace.
+# Imports nothing until a migration has created the keyspace.
 IMPORT = """SELECT ringlet_import(row ->> 'keyspace_name')
     FROM ringlet_query('SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = ''reading''')"""
 

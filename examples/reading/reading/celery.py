@@ -1,4 +1,4 @@
-"""Celery, with the settings that begin with CELERY_."""
+"""The Celery application, configured by the settings that begin with CELERY_."""
 
 from celery import Celery
 

@@ -27,7 +27,7 @@ class Chapter(models.Model):
 
 
 class Place(models.Model):
-    """Where a reader is in a story. Creating it again moves it."""
+    """A reader's position in a story. Creating it again overwrites the position."""
 
     pk = models.CompositePrimaryKey("reader", "story")
     reader = models.ForeignKey(settings.AUTH_USER_MODEL, models.DO_NOTHING, related_name="places")
@@ -40,7 +40,7 @@ class Place(models.Model):
 
 
 class Event(models.Model):
-    """A reader opened a chapter. After a year it is gone by itself."""
+    """Records that a reader opened a chapter. It expires after a year."""
 
     pk = models.CompositePrimaryKey("reader", "at")
     reader = models.ForeignKey(settings.AUTH_USER_MODEL, models.DO_NOTHING, related_name="events")
@@ -54,7 +54,7 @@ class Event(models.Model):
 
 
 class DailyReads(models.Model):
-    """How often a story was opened on a day: a counter. Creating it again adds to it."""
+    """A counter of how often a story was opened on a day. Creating it again increments it."""
 
     pk = models.CompositePrimaryKey("day", "story")
     day = models.DateField()

@@ -14,7 +14,7 @@ def chapter_key(slug, number):
 
 
 def chapters():
-    """With all that their pages show: the same for every reader, so that the cache may have it."""
+    """Return the chapters with the data for their pages. It is the same for every reader, so it can be cached."""
     return Chapter.objects.select_related("story__author").annotate(last=Max("story__chapters__number"))
 
 
@@ -27,7 +27,7 @@ def most_read():
 
 
 def record(reader, chapter):
-    """A reader opened a chapter."""
+    """Record that a reader opened a chapter."""
     now = timezone.now()
     Place.objects.create(reader=reader, story=chapter.story, chapter=chapter.number)
     Event.objects.create(reader=reader, at=now, story=chapter.story, chapter=chapter.number)

@@ -31,7 +31,7 @@ DATABASES = {
     "default": {
         "ENGINE": "django.db.backends.sqlite3",
         "NAME": os.environ["DATABASE"],
-        "CONN_MAX_AGE": None,  # a connection knows the cluster: it is kept
+        "CONN_MAX_AGE": None,  # reuse connections, which hold the cluster's metadata
         "OPTIONS": {"init_command": "PRAGMA journal_mode = WAL", "transaction_mode": "IMMEDIATE"},
     }
 }

@@ -1,4 +1,4 @@
-"""Where the pages are."""
+"""The site's URL patterns."""
 
 from django.contrib.auth.views import LoginView, LogoutView
 from django.urls import path

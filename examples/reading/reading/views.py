@@ -1,4 +1,4 @@
-"""The pages."""
+"""The site's views."""
 
 import logging
 
@@ -35,7 +35,7 @@ def chapter(request, slug, number):
         try:
             queries.record(request.user, found)
         except DatabaseError:
-            logger.exception("%s is shown, and perhaps not counted", key)
+            logger.exception("cannot record the view of %s; it may not have been counted", key)
         context["follows"] = request.user.follows.contains(found.story.author)
     response = render(request, "chapter.html", context)
     response["Cache-Status"] = status

@@ -1,8 +1,8 @@
-"""Apache Cassandra's data model in SQLite, and clusters for tests.
+"""Apache Cassandra's data model in SQLite, and test clusters.
 
 >>> import ringlet
 >>> connection = ringlet.connect("app.db")   # a SQLite connection with Ringlet's tables and functions
->>> ringlet.load(connection)                 # the same for one that is there already
+>>> ringlet.load(connection)                 # load Ringlet into an existing connection
 >>> with ringlet.Cluster(3) as cluster:      # three nodes on loopback that speak Cassandra's protocol
 ...     cluster.contact_points, cluster.port
 """
@@ -30,6 +30,6 @@ __all__ = [
 def __getattr__(name: str) -> str:
     if name != "__version__":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from importlib.metadata import version  # half of the time that the import of this package would take
+    from importlib.metadata import version  # imported lazily: it would double this package's import time
 
     return version("ringlet")

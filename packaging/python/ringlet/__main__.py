@@ -1,4 +1,4 @@
-"""The program `ringlet` on the path; also `python -m ringlet`."""
+"""The `ringlet` command, also available as `python -m ringlet`."""
 
 import os
 import sys
@@ -9,12 +9,12 @@ from ringlet.errors import RingletError
 
 
 def main() -> NoReturn:
-    """Become the program."""
+    """Replace this process with the `ringlet` program."""
     try:
         files.check()
     except RingletError as error:
         sys.exit(f"ringlet: {error}")
-    # Debian and Red Hat keep the descriptions of terminals in different places; the shell's line editor needs them.
+    # Debian and Red Hat install terminfo, which the shell's line editor needs, in different directories.
     os.environ.setdefault("TERMINFO_DIRS", "/etc/terminfo:/lib/terminfo:/usr/share/terminfo")
     try:
         os.execv(files.PROGRAM, ["ringlet", *sys.argv[1:]])

@@ -1,7 +1,7 @@
-"""Clusters for tests: real nodes on loopback, gone when the test is.
+"""Test clusters: real nodes on loopback that are removed when the test ends.
 
-The nodes belong to `ringlet cluster run`, which ends with the pipe to its standard input. So they go with the block, with the
-process, and also when that is killed.
+The nodes belong to `ringlet cluster run`, which exits when the pipe to its standard input closes. They therefore stop
+at the end of the `with` block or of this process, even if it is killed.
 """
 
 import json
@@ -29,32 +29,32 @@ class Node:
 
     name: str  #: "node1"
     host: str  #: "127.0.0.1"
-    state: str  #: of its process: "running", "stopped", "paused"
+    state: str  #: The state of its process: "running", "stopped" or "paused".
     data_center: str
     rack: str
-    process_id: int  #: 0: none
+    process_id: int  #: 0 if the node has no process.
 
 
 class Cluster:
-    """`n` nodes on 127.0.0.1, .2, .3 …, ready when the constructor returns.
+    """A cluster of `n` nodes on 127.0.0.1, .2, .3 …, which are ready when the constructor returns.
 
-    Any number of clusters live side by side, each on a port of its own, the same on all of its addresses. Use it in a `with`
-    statement, or call `close`.
+    Any number of clusters can run at the same time. Each has its own port, which all of its nodes use. Use the cluster
+    in a `with` statement, or call `close`.
 
-    dc: nodes by data centre instead of `n`, as "paris:2,rome:1".
-    options: of all nodes, by cassandra.yaml's names: `{"authenticator": "PasswordAuthenticator"}`.
-    port: a fixed one for HTTP, with CQL as far above 9042 as it is above 7000: `port=7000` for programs that know no other.
+    dc: the number of nodes in each data centre, such as "paris:2,rome:1". It replaces `n`.
+    options: options for all nodes, named as in cassandra.yaml: `{"authenticator": "PasswordAuthenticator"}`.
+    port: a fixed HTTP port. The CQL port is 2042 higher, so `port=7000` selects the default ports 7000 and 9042.
 
-    Raises ClusterError, with the end of the log, when a node does not start.
+    Raises ClusterError, which includes the end of the log, if a node does not start.
     """
 
-    #: Where drivers connect: `cassandra.cluster.Cluster(cluster.contact_points, port=cluster.port)`.
+    #: The addresses for drivers: `cassandra.cluster.Cluster(cluster.contact_points, port=cluster.port)`.
     contact_points: list[str]
-    #: The port for CQL, of all nodes.
+    #: The CQL port of all nodes.
     port: int
-    #: For `ringlet_connect(…)` in SQL.
+    #: The URL to pass to `ringlet_connect(…)` in SQL.
     url: str
-    #: Has the nodes' logs, `nodeN/log`, until the end.
+    #: Contains the nodes' logs, `nodeN/log`, until the cluster is closed.
     directory: str
 
     def __init__(
@@ -87,8 +87,8 @@ class Cluster:
         try:
             line = self._process.stdout.readline()
             if not line:
-                _, said = self._process.communicate()
-                raise ClusterError(said.decode(errors="replace").strip() or f"{files.PROGRAM} said nothing")
+                _, stderr = self._process.communicate()
+                raise ClusterError(stderr.decode(errors="replace").strip() or f"{files.PROGRAM} exited without output")
         except BaseException:
             self.close()
             raise
@@ -115,22 +115,22 @@ class Cluster:
         self._end()
 
     def execute(self, query: str, *values: Any, consistency: str = "QUORUM") -> list[dict[str, Any]]:
-        """Run a statement of CQL, without a driver: to make a schema, to look at what was written.
+        """Run a CQL statement without a driver, for example to create a schema or to check what was written.
 
-        Values are what JSON has; rows come as `toJson` writes them. Raises ClusterError when it is refused.
+        Values must be JSON values, and rows have the format of `toJson`. Raises ClusterError if the statement fails.
         """
         body = {"query": query, "values": values, "consistency": consistency}
         with open(os.path.join(self.directory, "secret"), encoding="ascii") as secret:
             headers = {"Authorization": f"Bearer {secret.read().strip()}"}
         rows: list[dict[str, Any]] = []
         while True:
-            answer = self._ask("/api/v1/cql", json.dumps(body).encode(), headers)
-            rows += answer.get("rows", [])
-            if not answer.get("paging_state"):
+            result = self._post("/api/v1/cql", json.dumps(body).encode(), headers)
+            rows += result.get("rows", [])
+            if not result.get("paging_state"):
                 return rows
-            body["paging_state"] = answer["paging_state"]
+            body["paging_state"] = result["paging_state"]
 
-    def _ask(self, path: str, body: bytes, headers: dict[str, str]) -> dict[str, Any]:
+    def _post(self, path: str, body: bytes, headers: dict[str, str]) -> dict[str, Any]:
         """Use the first node that accepts the connection. A refused connection has no effect. A paused node also
         accepts."""
         for host in self.url[len("http://") :].split(","):
@@ -144,16 +144,16 @@ class Cluster:
             except urllib.error.URLError as error:
                 if not isinstance(error.reason, ConnectionRefusedError):
                     raise
-        raise ClusterError("no node of the cluster runs: start one, cluster.start(1)")
+        raise ClusterError("no node of the cluster is running; start one with cluster.start(1)")
 
     def connect(self, database: str = ":memory:", **options: Any) -> Any:
-        """A SQLite connection whose Ringlet tables are the cluster's (`ringlet.connect`, then `ringlet_connect`)."""
+        """Return a SQLite connection to the cluster's tables (`ringlet.connect`, then `ringlet_connect`)."""
         connection = connect(database, **options)
         connection.execute("SELECT ringlet_connect(?)", (self.url,)).fetchone()
         return connection
 
     def nodes(self) -> list[Node]:
-        """The nodes as they are now."""
+        """Return the current state of the nodes."""
         return [
             Node(
                 name=node["name"],
@@ -163,19 +163,19 @@ class Cluster:
                 rack=node["rack"],
                 process_id=node["process_id"],
             )
-            for node in json.loads(self._order("status"))["nodes"]
+            for node in json.loads(self._run("status"))["nodes"]
         ]
 
     def kill(self, node: Union[int, str]) -> None:
-        """SIGKILL to node 2, "node2" or "127.0.0.2"."""
+        """Send SIGKILL to a node, specified as 2, "node2" or "127.0.0.2"."""
         self._change("kill", node)
 
     def stop(self, node: Union[int, str]) -> None:
-        """Drain a node, and end it."""
+        """Drain a node and stop it."""
         self._change("stop", node)
 
     def start(self, node: Union[int, str]) -> None:
-        """Start one that was stopped or killed; returns when all see each other."""
+        """Start a node that was stopped or killed, and wait until all nodes see each other."""
         self._change("start", node)
 
     def pause(self, node: Union[int, str]) -> None:
@@ -183,14 +183,14 @@ class Cluster:
         self._change("pause", node)
 
     def resume(self, node: Union[int, str]) -> None:
-        """SIGCONT."""
+        """Send SIGCONT to resume a paused node."""
         self._change("resume", node)
 
     def _change(self, command: str, node: Union[int, str]) -> None:
-        now = json.loads(self._order(command, node))
+        now = json.loads(self._run(command, node))
         self._paused = {_host(one) for one in now["nodes"] if one["state"] == "paused"}
 
-    def _order(self, command: str, *nodes: Union[int, str]) -> str:
+    def _run(self, command: str, *nodes: Union[int, str]) -> str:
         arguments = [files.PROGRAM, "--json", "cluster", command, "--dir", self.directory, *map(str, nodes)]
         done = subprocess.run(arguments, capture_output=True, text=True, stdin=subprocess.DEVNULL)
         if done.returncode != 0:
@@ -198,7 +198,7 @@ class Cluster:
         return done.stdout
 
 
-# A proxy that the environment names is not for loopback.
+# Ignore proxies set in the environment, because the nodes are on loopback.
 _direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -214,24 +214,24 @@ def _close(pipe: Optional[IO[bytes]]) -> None:
 def _end(process: "subprocess.Popen[bytes]", owner: int) -> None:
     _close(process.stdin)
     if os.getpid() != owner:
-        return  # a child of fork(), whose end is not the cluster's
+        return  # the exit of a forked child does not stop the cluster
     try:
         process.wait(_ENDS_WITHIN_S)
     except subprocess.TimeoutExpired:
-        process.kill()  # and its nodes with it
+        process.kill()  # this also kills its nodes
         process.wait()
-        print(f"ringlet: the cluster did not end in {_ENDS_WITHIN_S} s and was killed", file=sys.stderr)
+        print(f"ringlet: the cluster did not stop within {_ENDS_WITHIN_S} s and was killed", file=sys.stderr)
     _close(process.stdout)
     _close(process.stderr)
 
 
-# A child of fork() has the pipe as well, and would keep the cluster when its parent is killed.
+# A forked child inherits the pipe, which would keep the cluster running after the parent is killed.
 _running: "weakref.WeakSet[subprocess.Popen[bytes]]" = weakref.WeakSet()
 
 
-def _let_go() -> None:
+def _close_inherited_pipes() -> None:
     for process in _running:
         _close(process.stdin)
 
 
-os.register_at_fork(after_in_child=_let_go)
+os.register_at_fork(after_in_child=_close_inherited_pipes)

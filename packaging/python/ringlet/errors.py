@@ -2,11 +2,11 @@
 
 
 class RingletError(Exception):
-    """The base of this package's errors."""
+    """The base class of this package's exceptions."""
 
 
 class ExtensionError(RingletError):
-    """The extension cannot be loaded; the text says what to do."""
+    """The extension cannot be loaded. The message gives the remedy."""
 
 
 class ClusterError(RingletError):

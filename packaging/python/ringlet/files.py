@@ -1,4 +1,4 @@
-"""Where the package has its program and its extension."""
+"""The paths of the program and the extension in this package."""
 
 import os
 from pathlib import Path
@@ -11,14 +11,14 @@ _NATIVE = Path(__file__).parent / "native"
 PROGRAM = str(_NATIVE / "bin" / "ringlet")
 #: The extension, for hosts other than Python: `.load PATH` in SQLite's shell.
 EXTENSION = str(_NATIVE / "lib" / "ringlet" / "ringlet.so")
-#: Said when the system cannot take them: a package that was copied to another kind of machine.
-MADE_FOR = "this package is for Linux on x86-64 with glibc 2.28 or newer"
+#: Added to errors if the binaries cannot be loaded, as when the package was copied to another platform.
+MADE_FOR = "this package requires Linux on x86-64 with glibc 2.28 or newer"
 
 
 def check() -> None:
-    """Raise RingletError when this is the package's source, without what `make wheel` puts into it."""
+    """Raise RingletError if this is the source of the package, without the binaries that `make wheel` adds."""
     if not os.path.exists(EXTENSION):
         raise RingletError(
-            f"{_NATIVE} has no ringlet.so: this is not the built package. Run `make wheel` in Ringlet's build folder, "
-            "and install the .whl file that it names"
+            f"{_NATIVE} does not contain ringlet.so, because the package has not been built. Run `make wheel` in "
+            "Ringlet's build directory and install the .whl file that it prints"
         )

@@ -1,4 +1,4 @@
-"""Fixtures for pytest, there as soon as the package is installed."""
+"""pytest fixtures, which are available as soon as the package is installed."""
 
 import uuid
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ from ringlet.cluster import Cluster
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addini("ringlet_nodes", "nodes of the fixture ringlet_cluster", default="3")
+    parser.addini("ringlet_nodes", "number of nodes in the ringlet_cluster fixture", default="3")
 
 
 @pytest.fixture(scope="session")
@@ -24,8 +24,8 @@ def ringlet_cluster(pytestconfig: pytest.Config) -> Iterator[Cluster]:
 def ringlet_keyspace(ringlet_cluster: Cluster) -> Iterator[str]:
     """The name of a keyspace on `ringlet_cluster` that is new for each test, and dropped afterwards.
 
-    Its replication factor is 1: with more, a read at ONE, the drivers' default, may come from a replica that does not have
-    the write at ONE before it yet, in Apache Cassandra as here.
+    Its replication factor is 1. With more replicas, a read at ONE (the drivers' default) may miss a preceding write at
+    ONE, as in Apache Cassandra.
     """
     name = "test_" + uuid.uuid4().hex
     ringlet_cluster.execute(f"CREATE KEYSPACE {name} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}")

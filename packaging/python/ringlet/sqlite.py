@@ -1,7 +1,7 @@
-"""SQLite connections with Ringlet in them.
+"""SQLite connections with Ringlet loaded.
 
-A SQLite that loads extensions is needed. Many Pythons are built without (pyenv's default, for one); then `connect` takes the
-SQLite of the package pysqlite3-binary, whose module is the standard one in all but its name.
+Ringlet requires a SQLite that can load extensions. Many Python builds, such as pyenv's default, cannot. `connect` then
+uses the package pysqlite3-binary, whose module has the same API as sqlite3.
 """
 
 import os
@@ -18,35 +18,35 @@ def _choose() -> Any:
     try:
         import pysqlite3  # type: ignore[import-untyped]
     except ImportError:
-        return sqlite3  # `load` says what is missing
+        return sqlite3  # `load` reports the problem
     return pysqlite3
 
 
-#: The module whose connections `connect` gives: `sqlite3` where it loads extensions, else `pysqlite3`. It has the exceptions
-#: to catch, and is what SQLAlchemy's `create_engine(…, module=ringlet.dbapi)` wants.
+#: The DB-API module that `connect` uses: `sqlite3` if it can load extensions, otherwise `pysqlite3`. Catch its
+#: exceptions, and pass it to SQLAlchemy as `create_engine(…, module=ringlet.dbapi)`.
 dbapi: Any = _choose()
 
 
 def load(connection: Any) -> None:
-    """Load Ringlet into a connection of sqlite3, pysqlite3 or apsw.
+    """Load Ringlet into a sqlite3, pysqlite3 or apsw connection.
 
-    The connection loads no further extensions afterwards. A process can have Ringlet in one copy of SQLite only: with
-    connections of two of these modules, the second fails, and says so.
+    Extension loading is disabled on the connection afterwards. A process can load Ringlet into only one copy of SQLite,
+    so loading it into a connection of a second one of these modules fails with an error.
 
-    Raises ExtensionError where the connection's SQLite cannot load extensions, or this system not this one.
+    Raises ExtensionError if the connection cannot load extensions, or if the extension does not run on this system.
     """
     files.check()
     if not hasattr(connection, "enable_load_extension"):
         kind = type(connection)
         raise ExtensionError(
-            f"a {kind.__module__}.{kind.__qualname__} loads no extensions: this Python was built without them. Take "
-            "ringlet.connect(path), which finds another SQLite (pip install pysqlite3-binary), or a connection of apsw"
+            f"{kind.__module__}.{kind.__qualname__} cannot load extensions, because this Python was built without them. "
+            "Use ringlet.connect(path), which finds another SQLite (pip install pysqlite3-binary), or an apsw connection"
         )
     connection.enable_load_extension(True)
     try:
         connection.load_extension(files.EXTENSION)
     except Exception as error:
-        if any(words in str(error) for words in ("GLIBC", "ELF", "shared object", "file too short")):  # the linker's
+        if any(words in str(error) for words in ("GLIBC", "ELF", "shared object", "file too short")):  # linker errors
             raise ExtensionError(f"{error}: {files.MADE_FOR}") from error
         raise
     finally:
@@ -54,7 +54,7 @@ def load(connection: Any) -> None:
 
 
 def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: Any) -> sqlite3.Connection:
-    """Open a database file with Ringlet loaded; its rows live beside it, in `DATABASE-ringlet/`.
+    """Open a database file with Ringlet loaded. Ringlet stores its data next to the file, in `DATABASE-ringlet/`.
 
     The options are those of sqlite3.connect.
     """

@@ -39,9 +39,9 @@ def test_another_kind_of_machine(monkeypatch, tmp_path):
     (tmp_path / "ringlet.so").write_text("Made for a machine of another kind. " * 9)
     monkeypatch.setattr(ringlet.files, "EXTENSION", str(tmp_path / "ringlet.so"))
     monkeypatch.setattr(ringlet.files, "PROGRAM", str(tmp_path / "ringlet.so"))
-    with pytest.raises(ringlet.ExtensionError, match="is for Linux on x86-64"):
+    with pytest.raises(ringlet.ExtensionError, match="requires Linux on x86-64"):
         ringlet.connect()
-    with pytest.raises(ringlet.ClusterError, match="is for Linux on x86-64"):
+    with pytest.raises(ringlet.ClusterError, match="requires Linux on x86-64"):
         ringlet.Cluster(1)
 
 

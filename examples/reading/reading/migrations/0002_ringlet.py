@@ -1,4 +1,5 @@
-"""Ringlet's tables, in CQL. A partition is what a page asks for: the places of a reader, what one opened, the counters of a day."""
+"""Creates Ringlet's tables in CQL. Each partition holds what one page needs: a reader's positions, a reader's events,
+or the counters of one day."""
 
 from django.db import migrations
 

@@ -1,4 +1,4 @@
-"""manage.py sample: five serials, and readers by these names, all with the password in $READERS_PASSWORD."""
+"""manage.py sample: loads five serials and creates the named readers, all with the password in $READERS_PASSWORD."""
 
 import os
 
