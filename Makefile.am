@@ -1,4 +1,4 @@
-# One non-recursive makefile. Each folder adds its fragment; one file name a line.
+# One non-recursive makefile. Each directory adds a fragment, with one file name per line.
 ACLOCAL_AMFLAGS = -I m4
 # BASE_LOG_MODULE is the directory of the source file, for per-directory log levels (base/log.h).
 AM_CPPFLAGS = -D_GNU_SOURCE -DBASE_LOG_MODULE=$(subst /,_,$(@D)) -I$(top_srcdir) -I$(top_builddir)
@@ -12,7 +12,7 @@ noinst_PROGRAMS =
 check_PROGRAMS =
 dist_check_SCRIPTS =
 check_LTLIBRARIES =
-# The longest first, so that no processor is idle at the end.
+# The longest tests come first, so that no CPU is idle at the end.
 TESTS = tests/sim/cluster_sim
 XFAIL_TESTS =
 EXTRA_PROGRAMS =
@@ -60,7 +60,7 @@ if SLOW_TESTS
 TESTS += $(slow_tests)
 endif
 
-# What runtests runs again under the sanitizers: threads under TSan, all unit tests under ASan and UBSan.
+# runtests repeats these under the sanitizers: threaded tests under TSan, all unit tests under ASan and UBSan.
 sanitized_tests = $(filter-out $(dist_check_SCRIPTS),$(filter tests/unit/% tests/fuzz/%,$(TESTS))) $(sanitized_tests_more)
 threaded_tests = $(threaded_tests_more)
 print-sanitized-tests:

@@ -102,8 +102,8 @@ libcql_la_SOURCES = \
 	cql/wire/result.c \
 	cql/wire/value.c \
 	cql/wire/wire.h
-# Generated: made in the build directory, never in the source, and not in the tarball. What lemon
-# writes does not pass our own warnings; NDEBUG leaves its tracing (to a FILE) out.
+# Generated files exist only in the build directory, not in the source tree or the tarball. Lemon's
+# output does not compile with the project's warnings. NDEBUG omits its tracing, which writes to a FILE.
 libcql_grammar_la_CPPFLAGS = $(AM_CPPFLAGS) -DNDEBUG
 libcql_grammar_la_CFLAGS = $(AM_CFLAGS) -Wno-conversion -Wno-sign-conversion -Wno-unused-parameter -Wno-unused-function -Wno-unused-variable \
 	-Wno-missing-prototypes -Wno-sign-compare
@@ -118,7 +118,7 @@ AM_V_RE2C = $(am__v_RE2C_@AM_V@)
 am__v_RE2C_ = $(am__v_RE2C_@AM_DEFAULT_V@)
 am__v_RE2C_0 = @echo "  RE2C    " $@;
 am__v_RE2C_1 =
-# One grammar in several files: lemon wants one.
+# The grammar's files are concatenated, because lemon reads a single file.
 CQL_GRAMMAR = $(srcdir)/cql/parse/grammar.y $(srcdir)/cql/parse/grammar_data.y $(srcdir)/cql/parse/grammar_admin.y
 cql/parse/grammar.c: $(CQL_GRAMMAR)
 	$(AM_V_LEMON)$(MKDIR_P) cql/parse && cat $(CQL_GRAMMAR) > cql/parse/grammar_all.y && $(LEMON) -q -l -dcql/parse cql/parse/grammar_all.y && \

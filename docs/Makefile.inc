@@ -1,4 +1,4 @@
-# docs/: what is installed and what goes into the distribution
+# docs/: the installed and distributed documentation
 man1_MANS = ringlet.1
 # nodetool's commands are defined only in node/admin/admin.c.
 ringlet.1: docs/ringlet.1.in ringlet$(EXEEXT)
@@ -42,7 +42,7 @@ EXTRA_DIST += \
 	docs/decisions \
 	docs/examples/weather.sql \
 	docs/formats
-# The documentation as a site, in site/ of the build folder: open site/index.html, or put the folder on any web server.
+# Builds the documentation as a static site in site/ of the build directory. Open site/index.html, or serve the directory.
 site-tools/.complete: $(srcdir)/docs/site/requirements.txt
 	$(AM_V_GEN)rm -rf site-tools && python3 -m venv site-tools && \
 	    site-tools/bin/python -m pip --disable-pip-version-check -q install --no-compile -r $(srcdir)/docs/site/requirements.txt && touch $@

@@ -175,7 +175,7 @@ libnode_la_SOURCES = \
 	node/system/system.h \
 	node/system/system_views.c \
 	node/system/view_builds.c
-# What a program with a node in it links.
+# Libraries for a program that contains a node.
 NODE_LIBS = libnode.la libdriver.la libreplication.la libnet.la libcql.la libcatalog.la liblsm.la libring.la libbase.la
 EXTRA_DIST += \
 	node/README.md \

@@ -25,7 +25,7 @@ libserver_la_SOURCES = \
 	server/native/startup.c \
 	server/server.h \
 	server/services.c
-# What a program links if its node serves clients.
+# Libraries for a program whose node serves clients.
 SERVER_LIBS = libserver.la $(NODE_LIBS)
 # The dashboard's files, embedded as data. A module is listed after the modules that it imports.
 dashboard_modules = \

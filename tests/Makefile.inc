@@ -1,4 +1,4 @@
-# Tests: a folder a fragment.
+# Tests: each directory has its own fragment.
 include tests/lib/Makefile.inc
 include tests/unit/base/Makefile.inc
 include tests/unit/lsm/Makefile.inc

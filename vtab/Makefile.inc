@@ -49,12 +49,12 @@ ringlet_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath $(pkgli
 	-Wl,-Bsymbolic -Wl,-z,defs
 ringlet_la_LIBADD = libvtab.la $(SERVER_LIBS)
 
-# Where users and tests load it from.
+# Users and tests load the extension from this path.
 ringlet.so: ringlet.la
 	$(AM_V_GEN)cp -f .libs/ringlet.so $@
 CLEANFILES += ringlet.so
 
-# How gdb shows our structs: beside both files, and where it looks for an installed library's.
+# The gdb pretty-printers go next to both binaries, and into gdb's auto-load path for the installed library.
 ringlet.so-gdb.py ringlet-gdb.py: base/gdb.py
 	$(AM_V_GEN)cp -f $< $@
 CLEANFILES += ringlet.so-gdb.py ringlet-gdb.py

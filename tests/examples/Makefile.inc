@@ -1,2 +1,2 @@
-# tests/examples/: what examples/ and the tutorial show; runtests has a step for it.
+# tests/examples/: checks the output of examples/ and the tutorial. runtests has a step for it.
 EXTRA_DIST += tests/examples/run

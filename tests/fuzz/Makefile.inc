@@ -1,6 +1,6 @@
 # tests/fuzz
 
-# Rows and mutations (base/). `make check` replays the corpus; --enable-fuzzers builds the real thing.
+# Rows and mutations (base/). `make check` replays the corpus; --enable-fuzzers builds the libFuzzer targets.
 check_PROGRAMS += tests/fuzz/fuzz_row_replay
 TESTS += tests/fuzz/fuzz_row_replay
 tests_fuzz_fuzz_row_replay_SOURCES = tests/fuzz/fuzz_row.c tests/fuzz/replay.c
@@ -42,7 +42,7 @@ tests_fuzz_fuzz_cql_LDADD = libcql.la libbase.la
 endif
 EXTRA_DIST += tests/fuzz/corpus/cql
 
-# CQL: text to trees, and what they say through analysis.
+# CQL: parsing and semantic analysis of statements.
 check_PROGRAMS += tests/fuzz/fuzz_statement_replay
 TESTS += tests/fuzz/fuzz_statement_replay
 tests_fuzz_fuzz_statement_replay_SOURCES = tests/fuzz/fuzz_statement.c tests/fuzz/replay.c
@@ -127,7 +127,7 @@ tests_fuzz_fuzz_page_LDADD = libbase.la
 endif
 EXTRA_DIST += tests/fuzz/corpus/page
 
-# Messages of peers to a member (replication/).
+# Internode messages (replication/).
 check_PROGRAMS += tests/fuzz/fuzz_messages_replay
 TESTS += tests/fuzz/fuzz_messages_replay
 tests_fuzz_fuzz_messages_replay_SOURCES = tests/fuzz/fuzz_messages.c tests/fuzz/replay.c
@@ -141,7 +141,7 @@ tests_fuzz_fuzz_messages_LDADD = $(CLUSTER_LIBS)
 endif
 EXTRA_DIST += tests/fuzz/corpus/messages
 
-# What the store reads from its files (lsm/). Checksums are off, so that changes get past them.
+# The store's file formats (lsm/). Checksums are off, so that mutated input reaches the parsers.
 CHECKSUM_OFF = -Wl,--wrap=base_checksum -Wl,--wrap=base_checksum_seeded
 check_LTLIBRARIES += tests/fuzz/libchecksum_off.la
 tests_fuzz_libchecksum_off_la_SOURCES = tests/fuzz/checksum_off.c tests/fuzz/fuzz_lib.h
@@ -181,7 +181,7 @@ tests_fuzz_seeds_LDFLAGS = $(AM_LDFLAGS) $(CHECKSUM_OFF)
 tests_fuzz_seeds_LDADD = libcql.la libnet.la libring.la $(FUZZ_STORE_LIBS) $(CHECK_LIBS)
 EXTRA_DIST += tests/fuzz/fuzz_inspect.h tests/fuzz/corpus/commitlog tests/fuzz/corpus/manifest tests/fuzz/corpus/sstable tests/fuzz/run
 
-# What peers send (net/). Checksums and MACs are off.
+# Internode frames (net/). Checksums and MACs are off.
 MAC_OFF = -Wl,--wrap=gnutls_memcmp
 FUZZ_NET_LIBS = libnet.la tests/fuzz/libchecksum_off.la libbase.la
 check_PROGRAMS += tests/fuzz/fuzz_frame_replay tests/fuzz/fuzz_http_replay
@@ -221,7 +221,7 @@ tests_fuzz_fuzz_paging_LDADD = $(FUZZ_PAGING_LIBS)
 endif
 EXTRA_DIST += tests/fuzz/corpus/paging
 
-# What a database file of unknown origin can contain: cluster URLs and table definitions.
+# The contents of an untrusted database file: cluster URLs and table definitions.
 FUZZ_VTAB_LIBS = libvtab.la $(ringlet_la_LIBADD)
 check_PROGRAMS += tests/fuzz/fuzz_location_replay tests/fuzz/fuzz_definition_replay
 TESTS += tests/fuzz/fuzz_location_replay tests/fuzz/fuzz_definition_replay

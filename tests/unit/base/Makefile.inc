@@ -99,7 +99,7 @@ tests_unit_base_type_arith_test_SOURCES = tests/unit/base/type/arith_test.c
 tests_unit_base_type_arith_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_base_type_arith_test_LDADD = libbase.la $(CHECK_LIBS)
 
-# What base/gdb.py shows in gdb.
+# The gdb pretty-printers in base/gdb.py.
 check_PROGRAMS += tests/unit/base/gdb/gdb_program
 tests_unit_base_gdb_gdb_program_SOURCES = tests/unit/base/gdb/gdb_program.c
 tests_unit_base_gdb_gdb_program_CFLAGS = $(AM_CFLAGS) -O0 -g

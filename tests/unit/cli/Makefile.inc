@@ -1,4 +1,4 @@
-# tests/unit/cli: what of the program can be tested without a node
+# tests/unit/cli: the parts of the program that can be tested without a node
 check_PROGRAMS += tests/unit/cli/log_test
 TESTS += tests/unit/cli/log_test
 tests_unit_cli_log_test_SOURCES = tests/unit/cli/log_test.c cli/log.c cli/log.h

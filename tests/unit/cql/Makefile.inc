@@ -33,7 +33,7 @@ TESTS += tests/unit/cql/wire/wire_test
 tests_unit_cql_wire_wire_test_SOURCES = tests/unit/cql/wire/wire_test.c tests/unit/cql/wire/wire_lib.h
 tests_unit_cql_wire_wire_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_cql_wire_wire_test_LDADD = libcql.la libbase.la $(CHECK_LIBS)
-# Expressions; the row they read is the tests' own.
+# Expressions. The tests supply the row that they read.
 EXPR_ROW = -Wl,--wrap=cqli_row_value -Wl,--wrap=cqli_row_writetime -Wl,--wrap=cqli_row_ttl
 check_PROGRAMS += tests/unit/cql/expr/expr_test
 TESTS += tests/unit/cql/expr/expr_test
