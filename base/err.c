@@ -85,6 +85,7 @@ int base_err_wrap(struct base_err *err, int code, const char *fmt, ...)
         size_t at = strlen(text), left = sizeof text - at;
         snprintf(text + at, left, ": %.*s", left > 3 ? (int)(left - 3) : 0,
                  base_err_message(err, code));
+        mask_password_hashes(text);
         err->code = code;
         memcpy(err->text, text, strlen(text) + 1);
     }

@@ -89,6 +89,8 @@ START_TEST(no_error_holds_a_hash)
     struct base_err err;
     base_err_set(&err, BASE_E_INVALID, "'%s' costs $2, as does $%s", "$2a$10$a./9", "$2b$04$Z");
     ck_assert_str_eq(err.text, "'$2a$10$****' costs $2, as does $$2b$04$*");
+    base_err_wrap(&err, BASE_E_INVALID, "row %s", "$2y$12$b/8");
+    ck_assert_str_eq(err.text, "row $2y$12$***: '$2a$10$****' costs $2, as does $$2b$04$*");
 }
 END_TEST
 
