@@ -472,6 +472,7 @@ struct repl_outcome {
      *  - CONDITION: the condition was false, and nothing was written.
      *  - STALE: the schema has changed; bind the statement again.
      *  - BUSY: the topology is changing, and nothing was written.
+     *  - NOSPACE, STOPPED: a replica's store refused a conditional write, and nothing was written.
      *  - OVERLOADED, INVALID, CLOSED, NOMEM, CORRUPT (reads) or NOTFOUND (after DROP TABLE). */
     int rc;
     int consistency;

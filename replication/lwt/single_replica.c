@@ -76,6 +76,7 @@ struct client {
     struct client *next, **prev;
     struct repli_call call;
     struct repli_timer timer;
+    struct base_uuid replica; /* host id of the partition's only replica */
     uint64_t started_ns, deadline_ns;
     bool local; /* a local `struct condition` points to this client */
     size_t admitted;
@@ -500,6 +501,12 @@ static void client_free(struct repl *repl, struct client *client)
     free(client);
 }
 
+/* Returns true if the client's error code reports a failure of the replica. */
+static bool is_replica_failure(int code)
+{
+    return code == BASE_E_UNKNOWN || code == BASE_E_NOSPACE || code == BASE_E_STOPPED;
+}
+
 static void complete_client(struct repl *repl, struct client *client, int rc)
 {
     struct repl_write *write = client->write;
@@ -511,7 +518,7 @@ static void complete_client(struct repl *repl, struct client *client, int rc)
     write->outcome.required = 1;
     write->outcome.received = rc == BASE_OK || rc == BASE_E_CONDITION;
     repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
-    repl->stats.write_failures += rc == BASE_E_UNKNOWN;
+    repl->stats.write_failures += is_replica_failure(rc);
     repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
     repl_histogram_add(&repl->stats.conditional_latency,
                        (repli_now(repl) - client->started_ns) / 1000);
@@ -535,6 +542,8 @@ static int client_code(int rc, bool maybe_written)
     case BASE_E_INVALID:
     case BASE_E_NOMEM:
     case BASE_E_NOTFOUND:
+    case BASE_E_NOSPACE:
+    case BASE_E_STOPPED:
         return rc;
     default:
         return BASE_E_UNKNOWN;
@@ -571,10 +580,9 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
         int rc = verdict->rc;
         int code = rc == BASE_OK ? verdict->applied ? BASE_OK : BASE_E_CONDITION
                                  : client_code(rc, verdict->maybe_written);
-        outcome->failures = code == BASE_E_UNKNOWN;
-        outcome->failed[0] = (struct repl_failed){.rc = rc};
+        outcome->failures = is_replica_failure(code);
+        outcome->failed[0] = (struct repl_failed){.host_id = client->replica, .rc = rc};
         outcome->alive = 1;
-        outcome->repeat_safe = code == BASE_E_UNKNOWN && !verdict->maybe_written;
         if (code == BASE_E_CONDITION) {
             client->write->current = verdict->current;
             (void)base_err_set(&outcome->err, code,
@@ -589,7 +597,7 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
             (void)base_err_set(
                 &outcome->err, code, "conditional write: the replica said: %s%s%.*s; %s",
                 base_err_words(rc), verdict->text.len ? ": " : "", BASE_SLICE_ARG(verdict->text),
-                verdict->maybe_written ? "the row may have been written: read it to know"
+                code == BASE_E_UNKNOWN ? "the row may have been written: read it to know"
                                        : "nothing was written");
         }
         complete_client(repl, client, code);
@@ -781,9 +789,10 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
     }
     client->admitted = cost;
     client->deadline_ns = deadline_ns;
+    client->replica = repl->ring->members[replica].host_id;
     repl->client_requests++;
     repl->stats.conditional_writes++;
-    if (repli_is_self(repl, repl->ring->members[replica].host_id)) {
+    if (repli_is_self(repl, client->replica)) {
         start_local(repl, client, timeout_ns);
     } else if (start_remote(repl, client, replica, timeout_ns) != BASE_OK) {
         const struct verdict verdict = {.rc = BASE_E_NOMEM,

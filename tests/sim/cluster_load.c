@@ -488,6 +488,8 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
             break;
         /* fall through */
     default:
+        if (o->write_type == REPL_WRITE_CAS && (o->rc == BASE_E_NOSPACE || o->rc == BASE_E_STOPPED))
+            break; /* the store of the only replica refused a conditional write */
         cluster_fail(load->w, "%s at level %d through %s ends with %s: %s", what, o->consistency,
                      node->address, base_err_words(o->rc), o->err.text);
     }

@@ -206,6 +206,29 @@ START_TEST(conditions_are_checked)
 }
 END_TEST
 
+/* A replica with a full disk writes nothing, so the outcome is known. The coordinator is the
+ * replica itself in one iteration and another node in the other. */
+START_TEST(condition_on_a_full_disk)
+{
+    struct wt_write t;
+    size_t owner;
+    begin(3, 1, 3);
+    ck_assert_uint_eq(wt_owners(0, 7, &owner), 1);
+    const size_t coordinator = (owner + (size_t)_i) % 3;
+    sim_fs_fail(w.nodes[owner].fs, SIM_FS_WRITE, 0, UINT64_MAX, BASE_E_NOSPACE);
+    begin_condition(&t, coordinator, 7, "x");
+    ck_assert_int_eq(wt_finish(&t), BASE_E_NOSPACE);
+    ck_assert_ptr_nonnull(strstr(wt_outcome.err.text, "nothing was written"));
+    ck_assert_uint_eq(wt_outcome.failures, 1);
+    ck_assert(base_uuid_equal(wt_outcome.failed[0].host_id, w.nodes[owner].host_id));
+    ck_assert_uint_eq(wt_stats(coordinator)->write_failures, 1);
+    wt_write_fini(&t);
+    sim_fs_clear_faults(w.nodes[owner].fs);
+    ck_assert_str_eq(wt_get(owner, 7, 1), "");
+    wt_end();
+}
+END_TEST
+
 START_TEST(condition_without_its_replica)
 {
     struct wt_write t;
@@ -238,6 +261,7 @@ int main(void)
     tcase_add_loop_test(tcase, condition_on_a_column, 0, 6);
     tcase_add_loop_test(tcase, condition_behind_a_fast_clock, 0, 6);
     tcase_add_test(tcase, conditions_are_checked);
+    tcase_add_loop_test(tcase, condition_on_a_full_disk, 0, 2);
     tcase_add_test(tcase, condition_without_its_replica);
     suite_add_tcase(suite, tcase);
     return ck_main(suite);
