@@ -72,7 +72,8 @@ static const char *base_name(const char *path)
     return slash ? slash + 1 : path;
 }
 
-/* Checks that the error is CORRUPT or VERSION and names the file. */
+/* Checks that the error is CORRUPT or VERSION and names the file. Corruption must also be located,
+ * by an offset in the file or by the fenced token range. CURRENT holds only a single name. */
 static void check_named(struct world *w, const char *path, int rc, const char *during)
 {
     if (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
@@ -80,6 +81,15 @@ static void check_named(struct world *w, const char *path, int rc, const char *d
                    w->err.text);
     if (!strstr(w->err.text, base_name(path)))
         world_fail(w, "%s with a flipped bit in %s does not name the file: %s", during, path,
+                   w->err.text);
+    if (rc == BASE_E_VERSION || strcmp(base_name(path), "CURRENT") == 0 ||
+        (strstr(w->err.text, "tokens ") && strstr(w->err.text, " fenced ")))
+        return;
+    const char *place = strstr(w->err.text, "offset ");
+    uint64_t offset;
+    if (!place || sscanf(place, "offset %" SCNu64, &offset) != 1 ||
+        offset >= sim_fs_bytes(w->fs, path).len)
+        world_fail(w, "%s with a flipped bit in %s gives no offset in the file: %s", during, path,
                    w->err.text);
 }
 
@@ -162,15 +172,19 @@ static void flip_one(struct world *w, const char *path, uint64_t offset, unsigne
         check_named(w, path, rc, "open");
         counts->refused++;
     } else {
-        bool ok = true;
-        for (size_t i = 0; i <= w->options.table_count; i++)
-            ok &= read_table(w, &w->tables[i], path, (offset + i) % 2);
+        bool ok = true, readable[WORLD_TABLES_MAX];
+        for (size_t i = 0; i <= w->options.table_count; i++) {
+            readable[i] = read_table(w, &w->tables[i], path, (offset + i) % 2);
+            ok &= readable[i];
+        }
         counts->read_errors += !ok;
         counts->harmless += ok;
         if (offset % 4 == 0) { /* compaction must not lose data or spread the corruption */
             WORLD_OK(w, lsm_compact(w->store, NULL, NULL, &w->err));
             for (size_t i = 0; i <= w->options.table_count; i++)
-                read_table(w, &w->tables[i], path, offset % 3);
+                if (!read_table(w, &w->tables[i], path, offset % 3) && readable[i])
+                    world_fail(w, "compaction made a table unreadable after a flip in %s: %s", path,
+                               w->err.text);
         }
         if (strstr(path, ".sst") && offset % 3 == 0)
             counts->ranges_lost += scrub_tables(w, path);
@@ -181,6 +195,16 @@ static void flip_one(struct world *w, const char *path, uint64_t offset, unsigne
     sim_fs_free(w->fs);
     w->fs = whole;
     w->ended = WORLD_CLOSED;
+}
+
+/* Checks that at least `count` files have `part` in their paths. */
+static void expect_files(struct world *w, const struct files *files, const char *part, size_t count)
+{
+    size_t found = 0;
+    for (size_t i = 0; i < files->count; i++)
+        found += strstr(files->path[i], part) != NULL;
+    if (found < count)
+        world_fail(w, "the store has %zu files named *%s*; expected %zu", found, part, count);
 }
 
 int main(int argc, char **argv)
@@ -214,6 +238,9 @@ int main(int argc, char **argv)
     w->traced = false;
     w->faulty = true;
     sim_fs_walk(w->fs, add_file, files);
+    expect_files(w, files, ".sst", 2);
+    expect_files(w, files, ".log", 1);
+    expect_files(w, files, "MANIFEST", 1);
     for (size_t i = 0; i < files->count; i++) {
         struct flip_counts counts = {0};
         for (uint64_t at = 0; at < files->size[i]; at++)
@@ -225,6 +252,8 @@ int main(int argc, char **argv)
                files->path[i], files->size[i], counts.flips, counts.refused, counts.read_errors,
                counts.harmless, counts.ranges_lost);
         fflush(stdout);
+        if (counts.flips && counts.harmless == counts.flips)
+            world_fail(w, "no flipped bit in %s was detected", files->path[i]);
     }
     world_fini(w);
     free(files);

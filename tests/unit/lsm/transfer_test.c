@@ -69,6 +69,42 @@ static uint64_t open_export(struct store_tables *w, const struct lsm_tokens *tok
     return info.number;
 }
 
+/* Imports all tokens of `from` into `to` and commits. Returns the importer's first error, after
+ * which *import is still open. */
+static int transfer(struct store_tables *from, struct store_tables *to, uint64_t *import)
+{
+    uint64_t export = open_export(from, &everything);
+    int rc = lsm_import_open(to->s.store, STORE_T1, &everything, 1, import, &to->s.err);
+    if (rc == BASE_OK)
+        rc = carry(from, export, to, *import, &to->s.err);
+    if (rc == BASE_OK)
+        rc = lsm_import_commit(to->s.store, *import, 0, &to->s.err);
+    lsm_export_close(from->s.store, export);
+    return rc;
+}
+
+/* Checks that the store holds exactly the rows that fill() leaves. */
+static void expect_filled(struct store_tables *w)
+{
+    ck_assert_uint_eq(store_count(w, w->table), KEYS - KEYS / 10);
+    for (uint64_t k = 0; k < KEYS; k++)
+        ck_assert_str_eq(store_get(w, k), k % 10 ? value_of(k) : "");
+}
+
+static void count_sstable_file(void *ctx, const char *path, uint64_t size)
+{
+    (void)size;
+    *(uint64_t *)ctx += strstr(path, ".sst") != NULL;
+}
+
+/* Checks that every SSTable file on the disk is a live SSTable of the table. */
+static void expect_no_stray_files(struct store_tables *w)
+{
+    uint64_t files = 0;
+    sim_fs_walk(w->s.fs, count_sstable_file, &files);
+    ck_assert_uint_eq(files, store_sstables(w));
+}
+
 START_TEST(test_range_is_transferred)
 {
     struct store_tables a, b;
@@ -80,6 +116,7 @@ START_TEST(test_range_is_transferred)
     store_put(&b, 5, 30, "newer");
     const struct lsm_tokens *tokens = _i ? &everything : &half;
     uint64_t export = open_export(&a, tokens);
+    const size_t expected = store_count_of(&a, a.table, tokens->after, tokens->upto);
     /* Compactions and writes on the sender do not affect the open export. */
     ck_ok(lsm_compact(a.s.store, a.table, NULL, &a.s.err), a.s.err);
     store_put(&a, 9999, 1, "too late");
@@ -93,13 +130,15 @@ START_TEST(test_range_is_transferred)
     base_buf_init(&none, 100);
     ck_fails(lsm_export_read(a.s.store, export, (struct base_slice){0}, 1, &none, &none, &a.s.err),
              BASE_E_NOTFOUND, a.s.err);
-    size_t expected = store_count_of(&a, a.table, tokens->after, tokens->upto);
     for (int round = 0; round < 3; round++) {
         size_t count = store_count_of(&b, b.table, tokens->after, tokens->upto);
-        ck_assert_uint_ge(count + 1, expected); /* 9999 may be in the range */
-        ck_assert_uint_le(count, expected);
+        ck_assert_uint_eq(count, expected);
         ck_assert_uint_le(store_count(&b, b.table), count + 1);
         ck_assert_str_eq(store_get(&b, 5), "newer");
+        ck_assert_str_eq(store_get(&b, 9999), "");
+        for (uint64_t k = 0; k < KEYS; k++)
+            if (k != 5 && *store_get(&b, k))
+                ck_assert_str_eq(store_get(&b, k), k % 10 ? value_of(k) : "");
         if (round == 0) {
             ck_ok(lsm_sync(b.s.store, &b.s.err), b.s.err);
             store_tables_die(&b, true);
@@ -140,20 +179,15 @@ static bool cut_round(uint64_t cut, struct store_tables *a)
     uint64_t import = 0;
     store_tables_init(&b, cut + 1);
     store_tables_open(&b);
-    uint64_t export = open_export(a, &everything);
     sim_fs_cut_power(b.s.fs, SIM_FS_CHANGING, cut);
-    int rc = lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err);
-    if (rc == BASE_OK)
-        rc = carry(a, export, &b, import, &b.s.err);
-    if (rc == BASE_OK)
-        rc = lsm_import_commit(b.s.store, import, 0, &b.s.err);
-    lsm_export_close(a->s.store, export);
+    int rc = transfer(a, &b, &import);
     bool off = sim_fs_is_off(b.s.fs);
+    ck_assert(rc == BASE_OK || off);
     store_tables_die(&b, true);
     store_tables_open(&b);
-    size_t count = store_count(&b, b.table), all = store_count(a, a->table);
-    ck_assert(count == all || (off && count == 0));
-    ck_assert(rc != BASE_OK || count == all);
+    if (rc == BASE_OK || store_count(&b, b.table) > 0)
+        expect_filled(&b);
+    expect_no_stray_files(&b);
     store_tables_close(&b, 0);
     store_tables_fini(&b);
     return off;
@@ -173,39 +207,58 @@ START_TEST(test_power_cut)
 }
 END_TEST
 
-/* A full disk or an I/O error is reported, a retry succeeds, and nothing is left behind. */
+/* Fails the importer's disk operation number `at` with `code`. The error must be reported, a retry
+ * must succeed, and no stray file may remain. Counts reported errors in *reported. Returns true if
+ * the operation was reached. */
+static bool fault_round(uint64_t at, int code, struct store_tables *a, uint64_t *reported)
+{
+    const unsigned ops = SIM_FS_CREATE | SIM_FS_WRITE | SIM_FS_SYNC | SIM_FS_SYNC_DIR;
+    struct store_tables b;
+    uint64_t import;
+    store_tables_init(&b, at + 1);
+    store_tables_open(&b);
+    const uint64_t before = sim_fs_count(b.s.fs, ops);
+    sim_fs_fail(b.s.fs, ops, at, 1, code);
+    int rc = transfer(a, &b, &import);
+    const bool reached = sim_fs_count(b.s.fs, ops) - before > at;
+    sim_fs_clear_faults(b.s.fs);
+    if (rc != BASE_OK) {
+        ck_assert(reached);
+        ck_assert_int_eq(rc, code);
+        ++*reported;
+        ck_assert_uint_eq(store_count(&b, b.table), 0);
+        /* A failed manifest edit can be retried. An import with an incomplete file starts over. */
+        rc = lsm_import_commit(b.s.store, import, 0, &b.s.err);
+        if (rc != BASE_OK) {
+            ck_assert_int_eq(rc, BASE_E_INVALID);
+            lsm_import_close(b.s.store, import);
+            expect_no_stray_files(&b);
+            ck_ok(transfer(a, &b, &import), b.s.err);
+        }
+    }
+    expect_filled(&b);
+    expect_no_stray_files(&b);
+    store_tables_die(&b, true);
+    store_tables_open(&b);
+    expect_filled(&b);
+    store_tables_close(&b, 0);
+    store_tables_fini(&b);
+    return reached;
+}
+
 START_TEST(test_disk_fails)
 {
-    struct store_tables a, b;
+    struct store_tables a;
+    uint64_t at = 0, reported = 0;
     store_tables_init(&a, 1);
-    store_tables_init(&b, 2);
     fill(&a);
-    store_tables_open(&b);
-    bool hit = true;
-    for (uint64_t at = 0; hit; at++) {
-        uint64_t import;
-        uint64_t export = open_export(&a, &everything);
-        sim_fs_fail(b.s.fs, SIM_FS_CREATE | SIM_FS_WRITE | SIM_FS_SYNC | SIM_FS_SYNC_DIR, at, 1,
-                    _i ? BASE_E_NOSPACE : BASE_E_IO);
-        ck_ok(lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err), b.s.err);
-        int rc = carry(&a, export, &b, import, &b.s.err);
-        if (rc == BASE_OK) {
-            rc = lsm_import_commit(b.s.store, import, 0, &b.s.err);
-            if (rc != BASE_OK && lsm_import_commit(b.s.store, import, 0, &b.s.err) == BASE_OK)
-                ck_assert_uint_eq(store_count(&b, b.table), store_count(&a, a.table));
-        }
-        hit = rc != BASE_OK;
-        sim_fs_clear_faults(b.s.fs);
-        lsm_import_close(b.s.store, import);
-        lsm_export_close(a.s.store, export);
-        if (hit)
-            ck_ok(lsm_table_truncate(b.table, &b.s.err), b.s.err);
-    }
-    ck_assert_uint_eq(store_count(&b, b.table), store_count(&a, a.table));
+    while (fault_round(at, _i ? BASE_E_NOSPACE : BASE_E_IO, &a, &reported))
+        at++;
+    ck_assert_uint_gt(reported, 5);
+    /* Only the last write, which follows the sync of the manifest edit, may fail unreported. */
+    ck_assert_uint_ge(reported + 1, at);
     store_tables_close(&a, 0);
-    store_tables_close(&b, 0);
     store_tables_fini(&a);
-    store_tables_fini(&b);
 }
 END_TEST
 
@@ -226,6 +279,7 @@ START_TEST(test_truncated_and_dropped)
     ck_fails(lsm_import_commit(b.s.store, import, 1, &b.s.err), BASE_E_STALE, b.s.err);
     lsm_import_close(b.s.store, import);
     ck_assert_uint_eq(store_count(&b, b.table), 0);
+    expect_no_stray_files(&b);
     ck_ok(lsm_import_open(b.s.store, STORE_T1, &everything, 1, &import, &b.s.err), b.s.err);
     ck_ok(carry(&a, export, &b, import, &b.s.err), b.s.err);
     ck_ok(lsm_table_drop(a.s.store, a.table, &a.s.err), a.s.err);

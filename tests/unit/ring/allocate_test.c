@@ -21,6 +21,26 @@ static void teardown(void)
     ring_state_release(state);
 }
 
+/* Adds host n as a JOINING member. A member stays in that state only if it has data to stream, so
+ * the change is applied with a keyspace that is replicated to it. */
+static void add_joining(size_t n, const char *dc, const int64_t *tokens, size_t count)
+{
+    const struct base_option options[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
+        {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("3")}};
+    const struct base_keyspace keyspace = {.name = BASE_SLICE_LIT("k"),
+                                           .replication = {options, BASE_COUNT(options)}};
+    const struct base_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
+    char text[24];
+    const struct ring_change change = joins(state, n, dc, "r1", tokens, count, text);
+    struct ring_state *next;
+    ck_ok(ring_state_apply(state, &change, state->epoch + 1, &schema, &next, &err), err);
+    ring_state_release(state);
+    state = next;
+    ck_assert(ring_state_check(state));
+    ck_assert_int_eq(state->members[ring_member_find(state, host(n))].state, RING_MEMBER_JOINING);
+}
+
 /* Returns the ratio of the highest member load to the mean, for this replication factor in dc1. */
 static double max_to_mean(const char *factor)
 {
@@ -176,10 +196,8 @@ START_TEST(first_of_a_data_centre)
     ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc3"), BASE_SLICE_LIT("r1"), 2, 3, tokens, &err),
           err);
     ck_assert_int_eq(tokens[1], INT64_MAX - 2);
-    char text[24];
     /* The new member's tokens are taken from the moment it joins. */
-    struct ring_change change = joins(state, 3, "dc3", "r1", tokens, 2, text);
-    apply(&state, &change);
+    add_joining(3, "dc3", tokens, 2);
     ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc4"), BASE_SLICE_LIT("r1"), 1, 3, tokens, &err),
           err);
     ck_assert_int_eq(tokens[0], INT64_MAX - 3);
@@ -203,21 +221,27 @@ START_TEST(data_centres_do_not_disturb_each_other)
 }
 END_TEST
 
-START_TEST(tokens_of_joining_node_are_not_reused)
+/* A JOINING member counts like a NORMAL one: its tokens are taken, and its load is balanced. */
+START_TEST(joining_member_is_counted)
 {
-    char text[24];
-    int64_t tokens[8], others[8];
+    int64_t tokens[8], while_joining[8], once_normal[8];
     add_allocated(&state, 1, "dc1", "r1", 8, 3);
     ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("r1"), 8, 3, tokens, &err),
           err);
-    struct ring_change change = joins(state, 2, "dc1", "r1", tokens, 8, text);
-    apply(&state, &change);
-    ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("r1"), 8, 3, others, &err),
+    struct ring_state *joined = ring_state_acquire(state);
+    add(&joined, 2, "dc1", "r1", tokens, 8);
+    ck_ok(
+        ring_allocate(joined, BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("r1"), 8, 3, once_normal, &err),
+        err);
+    ring_state_release(joined);
+    add_joining(2, "dc1", tokens, 8);
+    ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("r1"), 8, 3, while_joining,
+                        &err),
           err);
+    ck_assert_mem_eq(while_joining, once_normal, sizeof once_normal);
     for (size_t i = 0; i < 8; i++)
         for (size_t k = 0; k < 8; k++)
-            ck_assert_int_ne(tokens[i], others[k]);
-    add(&state, 3, "dc1", "r1", others, 8);
+            ck_assert_int_ne(tokens[i], while_joining[k]);
 }
 END_TEST
 
@@ -291,7 +315,7 @@ int main(void)
     tcase_add_test(tc, allocation_is_deterministic);
     tcase_add_test(tc, first_of_a_data_centre);
     tcase_add_test(tc, data_centres_do_not_disturb_each_other);
-    tcase_add_test(tc, tokens_of_joining_node_are_not_reused);
+    tcase_add_test(tc, joining_member_is_counted);
     tcase_add_test(tc, odd_rings);
     tcase_add_test(tc, random_clusters);
     tcase_add_test(tc, invalid_arguments_are_rejected);

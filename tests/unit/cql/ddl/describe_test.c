@@ -3,6 +3,7 @@
  * DescribeStatementTest. */
 #include <stdio.h>
 
+#include "base/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
@@ -512,6 +513,66 @@ static void execute_rows(void)
     }
 }
 
+static void expect_same_columns(const struct base_table *a, const struct base_table *b)
+{
+    ck_assert_uint_eq(a->column_count, b->column_count);
+    for (size_t i = 0; i < a->column_count; i++) {
+        const struct base_column *x = &a->columns[i], *y = &b->columns[i];
+        ck_assert(base_slice_equal(x->name, y->name) && base_type_equal(x->type, y->type));
+        ck_assert(x->kind == y->kind && x->position == y->position);
+        ck_assert(x->descending == y->descending);
+    }
+}
+
+static void expect_same_indexes(const struct base_table *a, const struct base_table *b)
+{
+    ck_assert_uint_eq(a->index_count, b->index_count);
+    for (size_t i = 0; i < a->index_count; i++) {
+        const struct base_index *x = &a->indexes[i], *y = &b->indexes[i];
+        ck_assert(base_slice_equal(x->name, y->name) && x->target == y->target);
+        ck_assert(base_slice_equal(base_table_column_by_id(a, x->column)->name,
+                                   base_table_column_by_id(b, y->column)->name));
+    }
+}
+
+/* Compares what only WITH INTERNALS describes: the table id and the dropped columns. */
+static void expect_same_internals(const struct base_table *a, const struct base_table *b)
+{
+    ck_assert(base_uuid_equal(a->id, b->id));
+    ck_assert_uint_eq(a->dropped_count, b->dropped_count);
+    for (size_t i = 0; i < a->dropped_count; i++) {
+        const struct base_dropped_column *x = &a->dropped[i], *y = &b->dropped[i];
+        ck_assert(base_slice_equal(x->name, y->name) && base_type_equal(x->type, y->type));
+        ck_assert_int_eq(x->dropped_us, y->dropped_us);
+    }
+}
+
+/* Compares two keyspaces field by field. Comparing their descriptions would miss anything that
+ * DESCRIBE omits from both. */
+static void expect_same_keyspace(const struct base_keyspace *a, const struct base_keyspace *b,
+                                 bool with_internals)
+{
+    ck_assert(base_options_equal(&a->replication, &b->replication));
+    ck_assert(a->durable_writes == b->durable_writes);
+    ck_assert_uint_eq(a->type_count, b->type_count);
+    for (size_t i = 0; i < a->type_count; i++)
+        ck_assert(base_type_equal(a->types[i].type, b->types[i].type));
+    ck_assert_uint_eq(a->table_count, b->table_count);
+    for (size_t i = 0; i < a->table_count; i++) {
+        const struct base_table *x = a->tables[i], *y = b->tables[i];
+        ck_assert(base_slice_equal(x->name, y->name));
+        expect_same_columns(x, y);
+        expect_same_indexes(x, y);
+        for (size_t k = 0; k < base_table_option_count; k++) {
+            const struct base_table_option *option = &base_table_option_list[k];
+            ck_assert_msg(base_table_option_equal(option, &x->options, &y->options),
+                          "option %s differs", option->name);
+        }
+        if (with_internals)
+            expect_same_internals(x, y);
+    }
+}
+
 START_TEST(random_schemas_round_trip)
 {
     for (uint64_t seed = 1; seed <= 60; seed++) {
@@ -525,8 +586,10 @@ START_TEST(random_schemas_round_trip)
                      i, type);
             must(text);
         }
-        if (udts > 1) /* modify the first type after the later ones exist */
-            must("ALTER TYPE \"t0\" ADD later int");
+        if (udts) { /* a dependency against the order of the names and of creation */
+            must("CREATE TYPE z (x int)");
+            must("ALTER TYPE \"t0\" ADD later frozen<z>");
+        }
         for (unsigned i = 0, tables = 1 + pick(&rng, 3); i < tables; i++)
             random_table(&rng, i, udts);
         for (int with = 0; with < 2; with++) {
@@ -539,6 +602,8 @@ START_TEST(random_schemas_round_trip)
             struct base_schema *old = base_schema_acquire(schema);
             must("DROP KEYSPACE lab");
             execute_rows();
+            expect_same_keyspace(base_schema_keyspace(old, S("lab")),
+                                 base_schema_keyspace(schema, S("lab")), with);
             describe(what);
             ck_assert_uint_eq(got.count, count);
             for (size_t i = 0; i < count; i++)
@@ -605,7 +670,7 @@ START_TEST(quoted_names_round_trip)
     for (size_t i = 0; i < 5; i++)
         must(text[i]);
     const struct base_keyspace *again = base_schema_keyspace(schema, S("Lab"));
-    ck_assert(base_options_equal(&again->replication, &ks->replication));
+    expect_same_keyspace(ks, again, false);
     ck_assert_str_eq(described(describe_keyspace, again), text[0]);
     ck_assert_str_eq(described(describe_type, &again->types[0]), text[1]);
     for (size_t i = 0; i < 3; i++)
