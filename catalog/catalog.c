@@ -142,7 +142,7 @@ struct kept {
     uint64_t first, bytes;
 };
 
-static int add_entry(void *ctx, struct base_slice key, struct base_slice value)
+static int sum_value_size(void *ctx, struct base_slice key, struct base_slice value)
 {
     (void)key;
     *(uint64_t *)ctx += value.len;
@@ -166,7 +166,7 @@ static int read_retained_range(struct cat_catalog *cat, uint64_t last, struct ke
     else if (rc == BASE_E_NOTFOUND) {
         base_err_clear(err);
         out->first = 1;
-        rc = cat->ops->scan(cat, base_slice("log/", 4), add_entry, &out->bytes, err);
+        rc = cat->ops->scan(cat, base_slice("log/", 4), sum_value_size, &out->bytes, err);
         if (rc == BASE_E_CORRUPT) {
             base_err_clear(err);
             rc = BASE_OK;

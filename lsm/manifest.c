@@ -689,9 +689,10 @@ static int load(struct lsmi_manifest *m, const char *path, struct base_slice byt
         if (size == 0)
             break;
         synced = record.synced > synced ? record.synced : synced;
-        int known = lsmi_record_check(&record, err);
-        if (known != BASE_OK)
-            return base_err_wrap(err, known, "%s: offset %llu", path, (unsigned long long)offset);
+        int check_rc = lsmi_record_check(&record, err);
+        if (check_rc != BASE_OK)
+            return base_err_wrap(err, check_rc, "%s: offset %llu", path,
+                                 (unsigned long long)offset);
         if (record.kind == LSM_RECORD_EDIT) {
             if (offset > FIRST) /* the first was synced before CURRENT named the file */
                 edits_end = offset + size;

@@ -354,7 +354,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
         rc = nodei_ipc_open(node, err);
     if (rc != BASE_OK)
         return rc;
-    node->backend = node->settings.listens ? &nodei_backend_cluster : &nodei_backend_store;
+    node->backend = node->settings.listens ? &nodei_backend_cluster : &nodei_backend_local;
     atomic_store(&node->elsewhere, NULL);
     nodei_ipc_start_accepting(node);
     if (!node->settings.listens)
@@ -529,7 +529,7 @@ void nodei_yield(struct node *node)
     if (rc == BASE_OK) {
         nodei_disown(node);
     } else {
-        node->backend = &nodei_backend_store;
+        node->backend = &nodei_backend_local;
         atomic_store(&node->elsewhere, NULL);
         if (nodei_ipc_open(node, &err) == BASE_OK)
             nodei_ipc_start_accepting(node);

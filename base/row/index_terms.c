@@ -38,7 +38,7 @@ struct base_indexer {
 
 /* Construction. */
 
-static bool add_entry(struct base_indexer *ix, const struct base_table *table,
+static bool add_index(struct base_indexer *ix, const struct base_table *table,
                       const struct base_index *index)
 {
     const struct base_column *column = base_table_column_by_id(table, index->column);
@@ -98,7 +98,7 @@ int base_indexer_new(const struct base_table *table, struct base_indexer **out,
         ok = ix->clustering[i].type != NULL;
     }
     for (size_t i = 0; ok && i < table->index_count; i++)
-        ok = add_entry(ix, table, &table->indexes[i]);
+        ok = add_index(ix, table, &table->indexes[i]);
     if (!ok) {
         base_indexer_release(ix);
         return base_err_no_memory(err, "indexes");

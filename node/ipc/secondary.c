@@ -96,7 +96,7 @@ static struct node *new_node(const struct node *reader)
     node->random = reader->random;
     node->started = reader->started;
     node->shared_state = &node->own_shared_state;
-    node->backend = &nodei_backend_store;
+    node->backend = &nodei_backend_local;
     atomic_store(&node->own_shared_state.limit_us, INT64_MAX); /* no timestamp is ever stored */
     nodei_init_locks(node);
     return node;

@@ -32,8 +32,8 @@ static struct nodei_client *client_of(struct cql_ports *ports)
 
 /* Fills `out` with the internode address of a failed replica and the reason. Returns false if the
  * member has left or has no numeric address. */
-static bool name_failed(const struct repl *repl, const struct repl_failed *failed,
-                        struct cql_failed_replica *out)
+static bool describe_failed_replica(const struct repl *repl, const struct repl_failed *failed,
+                                    struct cql_failed_replica *out)
 {
     const struct ring_state *ring = repl_ring(repl);
     char text[128], host[64];
@@ -66,8 +66,8 @@ struct cql_outcome nodei_loop_outcome(const struct node *node, const struct repl
                               .is_write = is_write,
                               .consistency = o->consistency};
     for (unsigned i = 0; i < o->failures && i < REPL_FAILED_MAX; i++)
-        out.failed_count +=
-            name_failed(node->cluster->repl, &o->failed[i], &out.failed[out.failed_count]);
+        out.failed_count += describe_failed_replica(node->cluster->repl, &o->failed[i],
+                                                    &out.failed[out.failed_count]);
     return out;
 }
 

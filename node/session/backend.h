@@ -107,7 +107,7 @@ struct nodei_backend {
                    struct cql_prepared **out, struct base_err *err);
 };
 
-extern const struct nodei_backend nodei_backend_store; /* standalone store (backend_local.c) */
+extern const struct nodei_backend nodei_backend_local; /* standalone store (backend_local.c) */
 extern const struct nodei_backend
     nodei_backend_cluster; /* member or coordinator-only node (backend_cluster.c) */
 

@@ -42,7 +42,7 @@ static int wait_ready(struct node *node, const struct node_session *session, str
 int nodei_store_enter(struct node_session *session, struct base_err *err)
 {
     nodei_enter(session);
-    if (BASE_LIKELY(session->node->backend == &nodei_backend_store))
+    if (BASE_LIKELY(session->node->backend == &nodei_backend_local))
         return BASE_OK;
     nodei_leave(session);
     return base_err_set(err, BASE_E_CLOSED, "the store changed hands");
@@ -654,7 +654,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
     return rc;
 }
 
-const struct nodei_backend nodei_backend_store = {
+const struct nodei_backend nodei_backend_local = {
     .reads_ahead = 1,
     .wait = wait_ready,
     .look_up = look_up,

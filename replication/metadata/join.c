@@ -624,13 +624,13 @@ static bool has_live_peer(const struct repl *repl)
  * changes that it missed, or CATCH_UP_NS have passed. Also returns true if the node is past
  * startup.
  *
- * This is not a pure predicate. The first call enters the CHECKING phase and queries the other
- * members, a false result schedules another step, and completion is remembered in j->is_back. */
-static bool is_back(struct repl *repl)
+ * The first call enters the CHECKING phase and queries the other members. A false result schedules
+ * another step, and completion is remembered in j->has_caught_up. */
+static bool advance_catch_up(struct repl *repl)
 {
     struct repli_join *j = repl->join;
     bool waits = repl->metadata->learner.target > repl_epoch(repl);
-    if (j->is_back || (j->phase != REPLI_JOIN_DISCOVERING && j->phase != REPLI_JOIN_CHECKING))
+    if (j->has_caught_up || (j->phase != REPLI_JOIN_DISCOVERING && j->phase != REPLI_JOIN_CHECKING))
         return true;
     if (!j->catch_up_until_ns) {
         j->catch_up_until_ns = repli_now(repl) + CATCH_UP_NS;
@@ -641,10 +641,10 @@ static bool is_back(struct repl *repl)
         waits |= j->catch_up_calls[i].pending;
     /* If this node has moved, the others may have too, and take a moment to find. */
     waits |= j->checked_address[0] && !has_live_peer(repl);
-    j->is_back = !waits || repli_now(repl) >= j->catch_up_until_ns;
-    if (!j->is_back)
+    j->has_caught_up = !waits || repli_now(repl) >= j->catch_up_until_ns;
+    if (!j->has_caught_up)
         repli_join_step_after(repl, CATCH_UP_POLL_NS);
-    return j->is_back;
+    return j->has_caught_up;
 }
 
 /* Runs a step for a node that the ring lists as a full member. */
@@ -665,7 +665,8 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
         repli_join_enter(repl, REPLI_JOIN_CHECKING, "%s", objection);
         return;
     }
-    if (repl->ring->member_count > 1 && self->state == RING_MEMBER_NORMAL && !is_back(repl))
+    if (repl->ring->member_count > 1 && self->state == RING_MEMBER_NORMAL &&
+        !advance_catch_up(repl))
         return;
     if (self->state == RING_MEMBER_LEAVING && j->phase != REPLI_JOIN_LEAVING)
         repli_join_enter(repl, REPLI_JOIN_LEAVING, "leaving cluster \"%.*s\": its rows are moving",

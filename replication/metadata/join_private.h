@@ -94,7 +94,7 @@ struct repli_join {
     /* Requests for the other members' epochs, sent after a restart and before serving. */
     struct repli_call catch_up_calls[REPLI_CATCH_UP_CALLS_MAX];
     uint64_t catch_up_until_ns; /* deadline of that catch-up; 0 before it starts */
-    bool is_back;
+    bool has_caught_up;         /* the catch-up has ended, possibly at its deadline */
     /* the recorded address at which no other process has this node's host ID, or empty */
     char checked_address[RING_ADDRESS_LEN_MAX + 1];
     char checking_address[RING_ADDRESS_LEN_MAX + 1]; /* destination of `check_call` */
