@@ -23,12 +23,12 @@ def configure(level):
     settings.configure(
         DATABASES={'default': {
             'ENGINE': 'django_cassandra_engine', 'NAME': KEYSPACE, 'HOST': os.environ.get('CASS_HOSTS', '127.0.0.1'),
-            'PORT': int(os.environ.get('CASS_PORT', 9042)),
             'USER': os.environ.get('CASS_USER', ''), 'PASSWORD': os.environ.get('CASS_PASSWORD', ''),
             'OPTIONS': {
                 'replication': {'strategy_class': 'SimpleStrategy', 'replication_factor': 1},
                 'connection': {'consistency': getattr(ConsistencyLevel, level), 'retry_connect': True, 'connect_timeout': 180,
-                               'control_connection_timeout': 180, 'max_schema_agreement_wait': 180},
+                               'control_connection_timeout': 180, 'max_schema_agreement_wait': 180,
+                               'port': int(os.environ.get('CASS_PORT', 9042))},
                 'session': {'default_timeout': 180, 'default_fetch_size': 1000},
             }}},
         INSTALLED_APPS=['django_cassandra_engine', 'activity'], SECRET_KEY='x', USE_TZ=False, CASSANDRA_FALLBACK_ORDER_BY_PYTHON=False)
