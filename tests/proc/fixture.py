@@ -330,7 +330,8 @@ class Cluster:
         for node in self.running():
             node.wait_ready()
             wait_until(f"{node.name} to see the others", lambda: wanted <= {
-                member["address"] for member in node.tool("status")["nodes"] if member["code"] == "UN"})
+                member["address"] for member in json.loads(node.request("GET", "/api/v1/status"))["nodes"]
+                if member["code"] == "UN"})
 
     def connect(self, contacts=None):
         """Returns a SQLite connection to the cluster over http://."""
