@@ -509,6 +509,11 @@ static int finalize_options(struct cli_stress_options *o, const struct cli_comma
         return cli_usage(command, "user needs table=KEYSPACE.TABLE");
     if (!is_user && (o->query_count || o->schema_file || o->rows != 1))
         return cli_usage(command, "query:, schema= and rows= are for: ringlet stress user");
+    if (!is_user && strcmp(o->command, "mixed") != 0 && o->weight_count)
+        return cli_usage(command,
+                         "stress %s has only one operation; to weight operations, use stress mixed "
+                         "or stress user",
+                         o->command);
     if (!o->table)
         o->table = "standard1";
     if (!o->count && !(o->duration_s > 0))

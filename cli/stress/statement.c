@@ -203,14 +203,22 @@ static unsigned weight_of(const struct cli_stress_options *o, const char *name, 
     return o->weight_count ? 0 : otherwise;
 }
 
+/* Returns true if `name` is an operation of the command `mixed` or `user`. */
+static bool is_operation(const struct cli_stress_options *o, const char *name)
+{
+    for (size_t i = 0; i < o->query_count; i++)
+        if (strcmp(o->queries[i].name, name) == 0)
+            return true;
+    return strcmp(name, "read") == 0 ||
+           strcmp(name, strcmp(o->command, "mixed") == 0 ? "write" : "insert") == 0;
+}
+
+/* Returns INVALID if a weight names an unknown operation, or if no operation has a weight. */
 static int check_weights(const struct cli_stress_workload *w, struct base_err *err)
 {
     const struct cli_stress_options *o = w->options;
     for (size_t i = 0; i < o->weight_count; i++) {
-        bool known = o->weights[i].weight == 0;
-        for (size_t s = 0; s < w->statement_count; s++)
-            known = known || strcmp(w->statements[s].name, o->weights[i].name) == 0;
-        if (!known)
+        if (!is_operation(o, o->weights[i].name))
             return base_err_set(err, BASE_E_INVALID, "there is no operation \"%s\"",
                                 o->weights[i].name);
     }
@@ -327,18 +335,14 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
     } else if (strcmp(o->command, "mixed") == 0) {
         add_statement(w, "WRITE", insert, weight_of(o, "write", 1));
         add_statement(w, "READ", select, weight_of(o, "read", 1));
-        return w->statement_count
-                   ? BASE_OK
-                   : base_err_set(err, BASE_E_INVALID, "nothing to do: all weights are 0");
     } else {
         add_statement(w, "insert", insert, weight_of(o, "insert", 1));
         add_statement(w, "read", select, weight_of(o, "read", 0));
         for (size_t i = 0; i < o->query_count; i++)
             add_statement(w, o->queries[i].name, o->queries[i].text,
                           weight_of(o, o->queries[i].name, 1));
-        return check_weights(w, err);
     }
-    return BASE_OK;
+    return check_weights(w, err);
 }
 
 int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_stress_options *o,

@@ -2,9 +2,9 @@
  * (stress_private.h).
  *
  * 1. A value depends only on its column, partition and row.
- * 2. A key's 64-bit seed is a bijection of the partition number. Different partitions therefore
- *    have different keys if the key holds the whole seed, which takes 8 bytes of a blob but 16 of
- *    text, because a letter carries only 4 bits. Shorter text keys can collide. */
+ * 2. Different partitions have different partition keys, and different rows have different
+ *    clustering keys, provided that the key is a text, an integer or a blob of at least 8 bytes and
+ *    has enough values. A letter carries 4 bits, so a text of n bytes has 16^n values. */
 #include "base/type/type.h"
 #include "cli/stress/stress_private.h"
 
@@ -50,12 +50,9 @@ static enum prefix prefix_of(const struct base_type *type)
     struct base_elements it = {0};
     if (type->kind != BASE_TYPE_VECTOR)
         return PREFIX_INT;
-    /* This call only serves to find out whether the elements have a fixed size. `empty` is true if
-     * the iterator accepts a zero-length value, which it does for variable-size elements. For
-     * fixed-size elements it rejects the length, so a false result also means that there is no
-     * prefix. */
-    bool empty = base_elements_begin(&it, type, (struct base_slice){0});
-    return !empty || it.fixed_size ? PREFIX_NONE : PREFIX_VINT;
+    /* The iterator accepts a zero-length value only if the elements have a variable size. */
+    bool accepts_empty_value = base_elements_begin(&it, type, (struct base_slice){0});
+    return !accepts_empty_value || it.fixed_size ? PREFIX_NONE : PREFIX_VINT;
 }
 
 static int put_element(const struct base_type *type, uint64_t seed, size_t size, enum prefix prefix,
@@ -116,14 +113,26 @@ int cli_stress_value(const struct base_type *type, uint64_t seed, size_t size, s
                                        : put_elements(type, seed, size, out);
 }
 
+/* Returns the seed of the key with the given number. Short texts and small integers hold only the
+ * low bits of their seed, where mixed numbers would collide. Their seed is a product with an odd
+ * constant instead, which permutes the low k bits for every k. */
+static uint64_t make_key_seed(const struct cli_stress_column *column, uint64_t number)
+{
+    const enum base_type_kind kind = column->type->kind;
+    const bool uses_low_bits = base_type_is_textual(column->type) || kind == BASE_TYPE_INT ||
+                               kind == BASE_TYPE_SMALLINT || kind == BASE_TYPE_TINYINT;
+    number ^= column->salt;
+    return uses_low_bits ? number * 0x9e3779b97f4a7c15u : cli_stress_mix(number);
+}
+
 uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
                                uint64_t row)
 {
     switch (column->role) {
     case CLI_STRESS_PARTITION_KEY:
-        return cli_stress_mix(partition ^ column->salt);
+        return make_key_seed(column, partition);
     case CLI_STRESS_CLUSTERING:
-        return cli_stress_mix(row ^ column->salt);
+        return make_key_seed(column, row);
     case CLI_STRESS_REGULAR:
     case CLI_STRESS_LIMIT:
     case CLI_STRESS_TTL:

@@ -145,6 +145,46 @@ START_TEST(keys_of_partitions_differ)
 }
 END_TEST
 
+static int compare_keys(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(uint64_t));
+}
+
+/* 2^19 random keys of 32 bits would contain about 32 equal pairs. */
+START_TEST(short_keys_do_not_collide)
+{
+    static const struct {
+        enum base_type_kind kind;
+        enum cli_stress_role role;
+        size_t count;
+    } cases[] = {{BASE_TYPE_TEXT, CLI_STRESS_PARTITION_KEY, 1 << 19},
+                 {BASE_TYPE_ASCII, CLI_STRESS_CLUSTERING, 1 << 19},
+                 {BASE_TYPE_INT, CLI_STRESS_PARTITION_KEY, 1 << 19},
+                 {BASE_TYPE_SMALLINT, CLI_STRESS_CLUSTERING, 1 << 16},
+                 {BASE_TYPE_TINYINT, CLI_STRESS_CLUSTERING, 1 << 8}};
+    static uint64_t keys[1 << 19];
+    const struct cli_stress_options o = {.key_size = 8, .value_size = 8};
+    const struct cli_stress_column column = {
+        .type = base_type_scalar(cases[_i].kind), .role = cases[_i].role, .salt = 77};
+    const size_t count = cases[_i].count;
+    struct base_buf out;
+    size_t failures = 0, collisions = 0;
+    base_buf_init(&out, 1 << 20);
+    memset(keys, 0, sizeof keys);
+    for (size_t i = 0; i < count; i++) {
+        base_buf_reset(&out);
+        failures += cli_stress_put_bind(&o, &column, i + 1, i, &out) != BASE_OK;
+        memcpy(&keys[i], out.data, out.len);
+    }
+    qsort(keys, count, sizeof *keys, compare_keys);
+    for (size_t i = 1; i < count; i++)
+        collisions += keys[i] == keys[i - 1];
+    base_buf_fini(&out);
+    ck_assert_uint_eq(failures, 0);
+    ck_assert_uint_eq(collisions, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stress");
@@ -153,6 +193,8 @@ int main(void)
     tcase_add_test(tc, a_distribution_is_written_as_the_plotter_takes_it);
     tcase_add_test(tc, generated_values_are_valid_and_repeatable);
     tcase_add_test(tc, keys_of_partitions_differ);
+    tcase_add_loop_test(tc, short_keys_do_not_collide, 0, 5);
+    tcase_set_timeout(tc, 60);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
 }
