@@ -125,13 +125,13 @@ static int write_pid(const struct cli_cluster *cluster, const struct cli_cluster
 _Noreturn static void become_node(const char *config, const char *data, int log_fd, pid_t bound_to)
 {
     char exe[CLI_CLUSTER_PATH_MAX];
-    struct sigaction ignore = {.sa_handler = SIG_DFL};
+    struct sigaction default_action = {.sa_handler = SIG_DFL};
     sigset_t none;
     int null = open("/dev/null", O_RDWR);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    sigaction(SIGPIPE, &ignore, NULL);
-    sigaction(SIGINT, &ignore, NULL);
+    sigaction(SIGPIPE, &default_action, NULL);
+    sigaction(SIGINT, &default_action, NULL);
     setsid();
     if (bound_to != 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != bound_to))
         _exit(127); /* the parent has already exited */
