@@ -12,6 +12,7 @@ ringlet_SOURCES = \
 	cli/cluster/process.c \
 	cli/cluster/show.c \
 	cli/command_table.h \
+	cli/commands.c \
 	cli/copy/column.c \
 	cli/copy/copy.c \
 	cli/copy/copy.h \

@@ -1,15 +1,29 @@
-/* Commands in main.c's table that have no directory of their own. Each command function returns the
- * process's exit code. */
+/* The command table (commands.c), and the commands that have no directory of their own. Each
+ * command function returns the process's exit code. */
 #ifndef CLI_COMMAND_TABLE_H
 #define CLI_COMMAND_TABLE_H
 
 #include "base/bytes.h"
+#include "cli/core/command.h"
 
 struct base_buf;
 struct base_err;
-struct cli_command;
-struct cli_options;
 
+enum { CLI_COMMANDS_MAX = 100 };
+/* Fills `out` with all commands and subcommands, the program's own before nodetool's, and returns
+ * their number. */
+size_t cli_commands(struct cli_command out[CLI_COMMANDS_MAX]);
+/* Copies the command called `name` to *out or, if `parent` is not NULL, that subcommand of
+ * `parent`. Returns false and leaves *out unchanged if there is none. */
+bool cli_find_command(const char *parent, const char *name, struct cli_command *out);
+/* Like cli_find_command(), but searches only the nodetool commands. */
+bool cli_find_nodetool_command(const char *name, struct cli_command *out);
+/* Returns the second word of the name of `command`, or NULL if it is not a subcommand of
+ * `parent`. */
+const char *cli_subcommand_name(const struct cli_command *command, const char *parent);
+
+/* Prints the usage, description, subcommands, flags and examples of `command` on stdout. */
+void cli_print_help(const struct cli_command *command);
 int cli_help(const struct cli_options *options, const struct cli_command *command, int argc,
              char **argv);
 int cli_version(const struct cli_options *options, const struct cli_command *command, int argc,

@@ -1,78 +1,233 @@
-/* `ringlet help` and `ringlet version`. The help is generated from the command table, so the two
- * always agree. */
-#include <ctype.h>
+/* `ringlet help` and `ringlet version`. The help and the man page are both generated from the
+ * command table (commands.c), so they always agree. */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cli/command_table.h"
 #include "cli/core/command.h"
 #include "config.h"
+#include "node/client.h"
 
-static void list_commands(void)
+enum { LINE_COLUMNS_MAX = 100, COMMAND_COLUMNS = 19 };
+
+static const char *const group_titles[NODE_GROUP_COUNT] = {
+    [NODE_GROUP_START] = "Get started",
+    [NODE_GROUP_QUERY] = "Query, copy and load data",
+    [NODE_GROUP_NODE] = "Run a node",
+    [NODE_GROUP_RING] = "View the cluster",
+    [NODE_GROUP_MEMBERSHIP] = "Change cluster membership",
+    [NODE_GROUP_REPAIR] = "Repair replicas and manage hints",
+    [NODE_GROUP_MAINTENANCE] = "Maintain SSTables",
+    [NODE_GROUP_MONITORING] = "Monitor a node",
+    [NODE_GROUP_OFFLINE] = "Read files offline",
+};
+
+/* The options that precede the command. main.c parses them. */
+static const struct node_command_flag global_flags[] = {
+    {"-h, --host HOST", "Contact the node at this address (default 127.0.0.1)"},
+    {"-p, --port PORT", "Contact the node on this HTTP port (default 7000)"},
+    {"--json", "Print results as JSON instead of tables"},
+    {"--secret-file FILE", "Read the cluster secret or the node's token from FILE"},
+    {"--ssl", "Use TLS and trust the system's certificate authorities"},
+    {"--cacert FILE", "Use TLS and trust the certificate authorities in FILE (PEM)"},
+    {"--cert FILE", "Use TLS and present this client certificate (PEM)"},
+    {"--key FILE", "Read the client certificate's private key from FILE (PEM)"},
+    {"--help", "Show the list of commands"},
+    {"--version", "Show the program's version"},
+    {NULL, NULL},
+};
+
+/* Help for a terminal. */
+
+/* Returns the number of characters in the first `len` bytes of the UTF-8 string `text`. */
+static int count_columns(const char *text, size_t len)
 {
-    puts("Cassandra's data model for SQLite: database node and administration tools.\n");
-    puts("usage: ringlet [--host HOST] [--port 7000] [--json] [--secret-file FILE] COMMAND …\n");
+    int columns = 0;
+    for (size_t i = 0; i < len; i++)
+        columns += ((unsigned char)text[i] & 0xc0) != 0x80;
+    return columns;
+}
+
+/* Prints `text` wrapped at spaces, with an empty line between paragraphs. The cursor must be at
+ * column `indent`, where continuation lines also start. */
+static void print_wrapped(const char *text, int indent)
+{
+    int column = indent;
+    while (*text) {
+        size_t len = strcspn(text, " \n");
+        int width = count_columns(text, len);
+        if (column > indent && column + 1 + width > LINE_COLUMNS_MAX) {
+            printf("\n%*s", indent, "");
+            column = indent;
+        } else if (column > indent) {
+            putchar(' ');
+            column++;
+        }
+        printf("%.*s", (int)len, text);
+        column += width;
+        if (text[len] == '\n') {
+            printf("\n\n%*s", indent, "");
+            column = indent;
+        }
+        text += len + (text[len] != 0);
+    }
+    putchar('\n');
+}
+
+/* Prints one entry of a two-column list whose first column is `width` characters wide. */
+static void print_entry(const char *term, int width, const char *text)
+{
+    printf("  %s%*s  ", term, width - count_columns(term, strlen(term)), "");
+    print_wrapped(text, width + 4);
+}
+
+static void print_flags(const char *title, const struct node_command_flag *flags)
+{
+    int width = 0;
+    for (const struct node_command_flag *flag = flags; flag->syntax; flag++) {
+        int columns = count_columns(flag->syntax, strlen(flag->syntax));
+        width = columns > width ? columns : width;
+    }
+    printf("\n%s:\n", title);
+    for (const struct node_command_flag *flag = flags; flag->syntax; flag++)
+        print_entry(flag->syntax, width, flag->text);
+}
+
+static void print_subcommands(const char *parent)
+{
     struct cli_command all[CLI_COMMANDS_MAX];
-    for (size_t i = 0, n = cli_commands(all); i < n; i++)
-        printf("  %-16s %s\n", all[i].name, all[i].summary);
-    puts("\nIf the node uses HTTPS (internode_encryption: all), pass --ssl or --cacert FILE.\nFor "
-         "mutual TLS, also pass --cert FILE --key FILE.");
+    bool any = false;
+    for (size_t i = 0, n = cli_commands(all); i < n; i++) {
+        const char *name = cli_subcommand_name(&all[i], parent);
+        if (!name)
+            continue;
+        if (!any)
+            printf("\nSubcommands (see 'ringlet help %s SUBCOMMAND'):\n", parent);
+        any = true;
+        print_entry(name, COMMAND_COLUMNS, all[i].help->summary);
+    }
+}
+
+void cli_print_help(const struct cli_command *command)
+{
+    const struct node_command_help *help = command->help;
+    printf("%s.\n\nUsage: ringlet %s%s%s\n\n", help->summary, help->name,
+           help->arguments[0] ? " " : "", help->arguments);
+    print_wrapped(help->description, 0);
+    print_subcommands(help->name);
+    if (help->flags)
+        print_flags("Options", help->flags);
+    puts("\nExamples:");
+    for (const char *line = help->examples; *line;) {
+        size_t len = strcspn(line, "\n");
+        printf("  %.*s\n", (int)len, line);
+        line += len + (line[len] != 0);
+    }
+    if (command->run == cli_nodetool)
+        puts("\nTo choose the node, put --host HOST and --port PORT before the command.");
+}
+
+static void print_overview(void)
+{
+    struct cli_command all[CLI_COMMANDS_MAX];
+    const size_t n = cli_commands(all);
     char path[4096];
-    printf("\nRun 'ringlet help COMMAND' for details. To load the extension in SQLite: .load %s\n",
+    puts("Cassandra's data model for SQLite: database node and administration tools.\n\n"
+         "Usage: ringlet [GLOBAL OPTIONS] COMMAND [ARGUMENTS]");
+    for (enum node_command_group group = NODE_GROUP_START; group < NODE_GROUP_COUNT; group++) {
+        printf("\n%s:\n", group_titles[group]);
+        for (size_t i = 0; i < n; i++)
+            if (all[i].help->group == group)
+                print_entry(all[i].name, COMMAND_COLUMNS, all[i].help->summary);
+    }
+    print_flags("Global options", global_flags);
+    printf("\nRun 'ringlet help COMMAND' for the options and examples of a command.\n"
+           "To load the extension in SQLite: .load %s\n",
            cli_extension(path));
 }
 
-/* Prints `text` escaped for roff, in which "-" is a hyphen and a backslash starts an escape. */
-static void put_man(const char *text)
+/* The man page. */
+
+/* Prints `text` escaped for roff, in which "-" is a hyphen and a backslash starts an escape. Each
+ * newline is replaced by `newline`. */
+static void print_roff(const char *text, const char *newline)
 {
     for (; *text; text++) {
         if (strncmp(text, "…", strlen("…")) == 0) {
-            fputs("...", stdout);
+            fputs("\\&...", stdout);
             text += strlen("…") - 1;
+        } else if (*text == '\n') {
+            fputs(newline, stdout);
         } else if (*text == '\\') {
             fputs("\\e", stdout);
+        } else if (*text == '\'') {
+            fputs("\\(aq", stdout);
         } else {
             printf(*text == '-' ? "\\%c" : "%c", *text);
         }
     }
 }
 
-/* Prints the nodetool commands as roff. The build inserts the output into docs/ringlet.1.in. */
+static void print_man_flags(const struct node_command_flag *flags)
+{
+    for (const struct node_command_flag *flag = flags; flag && flag->syntax; flag++) {
+        fputs(".TP\n\\fB", stdout);
+        print_roff(flag->syntax, "");
+        fputs("\\fR\n", stdout);
+        print_roff(flag->text, "");
+        puts(".");
+    }
+}
+
+static void print_man_command(const struct node_command_help *help)
+{
+    printf(".TP\n.B %s \\fR", help->name);
+    print_roff(help->arguments, "");
+    putchar('\n');
+    print_roff(help->description, "\n.IP\n");
+    puts("\n.RS");
+    print_man_flags(help->flags);
+    fputs(".PP\n.EX\n", stdout);
+    print_roff(help->examples, "\n");
+    puts("\n.EE\n.RE");
+}
+
+/* Prints the options and commands as roff. The build inserts the output into docs/ringlet.1.in. */
 static void print_man(void)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
-    for (size_t i = 0, n = cli_commands(all); i < n; i++) {
-        if (all[i].run != cli_nodetool)
-            continue;
-        printf(".TP\n.B %s \\fR", all[i].name);
-        put_man(all[i].arguments);
-        printf("\n%c", toupper((unsigned char)all[i].summary[0]));
-        put_man(all[i].summary + 1);
-        puts(strchr(".?", all[i].summary[strlen(all[i].summary) - 1]) ? "" : ".");
-        put_man(all[i].help);
+    const size_t n = cli_commands(all);
+    puts(".SH GLOBAL OPTIONS");
+    print_man_flags(global_flags);
+    puts(".SH COMMANDS");
+    for (enum node_command_group group = NODE_GROUP_START; group < NODE_GROUP_COUNT; group++) {
+        printf(".SS %s\n", group_titles[group]);
+        for (size_t i = 0; i < n; i++) {
+            if (all[i].help->group != group)
+                continue;
+            print_man_command(all[i].help);
+            for (size_t k = i + 1; k < n && cli_subcommand_name(&all[k], all[i].name); k++)
+                print_man_command(all[k].help);
+        }
     }
 }
 
 int cli_help(const struct cli_options *options, const struct cli_command *command, int argc,
              char **argv)
 {
+    struct cli_command found;
     (void)options, (void)command;
-    if (argc == 0) {
-        list_commands();
-        return CLI_OK;
-    }
-    struct cli_command c;
-    if (strcmp(argv[0], "--man") == 0) {
+    if (argc == 0)
+        print_overview();
+    else if (strcmp(argv[0], "--man") == 0)
         print_man();
-        return CLI_OK;
-    }
-    if (cli_find_command(argv[0], &c)) {
-        printf("usage: ringlet %s%s%s\n\n%s\n%s%s", c.name, c.arguments[0] ? " " : "", c.arguments,
-               c.summary, c.help[0] ? "\n" : "", c.help);
-        return CLI_OK;
-    }
-    return cli_usage(NULL, "there is no command \"%s\"", argv[0]);
+    else if (!cli_find_command(NULL, argv[0], &found))
+        return cli_usage(NULL, "there is no command \"%s\"", argv[0]);
+    else if (argc > 1 && !cli_find_command(argv[0], argv[1], &found))
+        return cli_usage(&found, "%s has no subcommand \"%s\"", argv[0], argv[1]);
+    else
+        cli_print_help(&found);
+    return CLI_OK;
 }
 
 int cli_version(const struct cli_options *options, const struct cli_command *command, int argc,

@@ -86,7 +86,7 @@ int cli_any_cluster(const struct cli_options *options, const struct cli_command 
         return cli_cluster(options, command, argc, argv);
     if (argc == 1)
         return recover(options);
-    if (strcmp(argv[1], "--yes") != 0 || !cli_find_command("recover", &about))
+    if (strcmp(argv[1], "--yes") != 0 || !cli_find_nodetool_command("recover", &about))
         return cli_usage(command, "recover takes --yes, not \"%s\"", argv[1]);
     return cli_nodetool(options, &about, argc - 1, argv + 1);
 }

@@ -1,9 +1,9 @@
 # docs/: the installed and distributed documentation
 man1_MANS = ringlet.1
-# nodetool's commands are defined only in node/admin/admin.c.
+# The options and commands in the man page are generated from the program's help.
 ringlet.1: docs/ringlet.1.in ringlet$(EXEEXT)
 	$(AM_V_GEN)./ringlet$(EXEEXT) help --man >$@.part && \
-	sed -e 's/@VERSION@/$(VERSION)/' -e '/^@NODETOOL@$$/{' -e 'r $@.part' -e 'd' -e '}' $(srcdir)/docs/ringlet.1.in >$@ && rm $@.part
+	sed -e 's/@VERSION@/$(VERSION)/' -e '/^@COMMANDS@$$/{' -e 'r $@.part' -e 'd' -e '}' $(srcdir)/docs/ringlet.1.in >$@ && rm $@.part
 CLEANFILES += ringlet.1 ringlet.1.part
 EXTRA_DIST += docs/ringlet.1.in docs/examples/web_app.py
 dist_doc_DATA = \

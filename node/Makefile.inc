@@ -8,6 +8,7 @@ libnode_la_SOURCES = \
 	node/admin/admin_private.h \
 	node/admin/cluster.c \
 	node/admin/data_loss.c \
+	node/admin/info.c \
 	node/admin/logging.c \
 	node/admin/members.c \
 	node/admin/metric_help.c \

@@ -263,8 +263,8 @@ bool node_session_batch_unlogged(const struct node_session *session);
  * unknown command it returns NOTFOUND with a list of the commands. */
 BASE_MUST int node_admin(struct node *node, const char *command, const char *const *args,
                          size_t arg_count, struct base_buf *json, struct base_err *err);
-/* Returns the description of the i-th command in order of name, or NULL past the last one. */
-const struct node_admin_command *node_admin_command(size_t i);
+/* Returns the help of the i-th command in order of name, or NULL past the last one. */
+const struct node_command_help *node_admin_command(size_t i);
 /* Returns true if the command modifies the node. Over HTTP such a command requires POST and the
  * token. */
 bool node_admin_changes_state(const char *command);

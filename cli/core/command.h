@@ -1,5 +1,5 @@
-/* Definitions shared by all commands. A command is a function and an entry in a table (cli/main.c,
- * or node/admin/admin.c for the nodetool commands). */
+/* Definitions shared by all commands. A command is a function and an entry in a table
+ * (cli/commands.c, or node/admin/admin.c for the nodetool commands). */
 #ifndef CLI_CORE_COMMAND_H
 #define CLI_CORE_COMMAND_H
 
@@ -10,6 +10,7 @@
 
 struct base_buf;
 struct base_err;
+struct node_command_help;
 
 enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
 
@@ -27,20 +28,12 @@ struct cli_options {
 };
 
 struct cli_command {
-    const char *name;
+    const char *name;      /* a subcommand has two words, such as "cluster create" */
     const char *arguments; /* as shown in the usage line */
-    const char *summary;   /* one line */
-    const char *help;      /* the rest of `ringlet help NAME` */
+    const struct node_command_help *help;
     int (*run)(const struct cli_options *options, const struct cli_command *command, int argc,
                char **argv);
 };
-
-/* cli_commands() fills `out` with all commands, including nodetool's, sorted by name, and returns
- * their number. */
-enum { CLI_COMMANDS_MAX = 100 };
-size_t cli_commands(struct cli_command out[CLI_COMMANDS_MAX]);
-/* Copies the command called `name` to *out. Returns false if there is none. */
-bool cli_find_command(const char *name, struct cli_command *out);
 
 /* cli_state_file() sets `path` to the per-user state file $XDG_STATE_HOME/ringlet/NAME (by default
  * under ~/.local/state) and creates it with mode 0600 if it is missing. Returns NOTFOUND if there

@@ -1,22 +1,17 @@
 /* The nodetool commands. Each command returns one JSON document, which render.c formats as text.
- * This file has the command table, the dispatcher, shared helpers, and the commands info and
- * version. The other commands are in tables.c, cluster.c, work.c and the other files of this
- * directory.
+ * This file has the command table with its help, the dispatcher and shared helpers. The commands
+ * are in tables.c, cluster.c, work.c and the other files of this directory.
  *
  * A command with the flag TABLES runs inside its own session, so that no table can be dropped while
  * it is in use: DROP waits for a running flush or compaction of any table. Commands that query or
  * wait for the cluster run outside a session and therefore block nothing. To add a command, add a
  * row to the table. */
 #include <stdio.h>
-#include <unistd.h>
 
-#include "config.h"
-#include "lsm/lsm.h"
 #include "node/admin/admin_private.h"
 #include "node/admin/render.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
-#include "node/config/snitch.h"
 #include "node/core/core.h"
 
 /* Shared helpers. */
@@ -64,99 +59,6 @@ const struct base_keyspace *nodei_admin_keyspace(struct nodei_admin *call, struc
     return keyspace;
 }
 
-/* The info and version commands. */
-
-/* Returns the resident memory of the whole process, including the host application's, or 0 if it
- * cannot be read. */
-static uint64_t resident_bytes(void)
-{
-    unsigned long pages = 0, resident = 0;
-    FILE *f = fopen("/proc/self/statm", "re");
-    if (!f)
-        return 0;
-    if (fscanf(f, "%lu %lu", &pages, &resident) != 2)
-        resident = 0;
-    fclose(f);
-    return (uint64_t)resident * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
-static int put_option(void *ctx, const char *name, const char *value)
-{
-    nodei_admin_str(ctx, name, value);
-    return BASE_OK;
-}
-
-static void put_store(struct nodei_admin *call, const struct lsm_stats *s)
-{
-    base_json_key(&call->json, "block_cache");
-    base_json_open_object(&call->json);
-    nodei_admin_u64(call, "entries", s->cache_entries);
-    nodei_admin_u64(call, "size_bytes", s->cache_bytes);
-    nodei_admin_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
-    nodei_admin_u64(call, "hits", s->cache_hits);
-    nodei_admin_u64(call, "requests", s->cache_hits + s->cache_misses);
-    nodei_admin_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
-    base_json_close_object(&call->json);
-    base_json_key(&call->json, "commitlog");
-    base_json_open_object(&call->json);
-    nodei_admin_u64(call, "size_bytes", s->commitlog_bytes);
-    nodei_admin_u64(call, "segments", s->commitlog_segments);
-    nodei_admin_u64(call, "records", s->commitlog_records);
-    nodei_admin_u64(call, "syncs", s->commitlog_syncs);
-    base_json_close_object(&call->json);
-}
-
-static int run_info(struct nodei_admin *call)
-{
-    struct node *node = call->node;
-    struct lsm_stats s;
-    char id[37];
-    lsm_get_stats(node->store, &s);
-    base_uuid_print(node->identity.host_id, id);
-    base_json_open_object(&call->json);
-    nodei_admin_str(call, "id", id);
-    nodei_admin_str(call, "cluster_name", node->identity.cluster_name);
-    nodei_admin_str(call, "release_version", PACKAGE_VERSION);
-    nodei_admin_str(call, "data_directory", node->dir);
-    nodei_admin_u64(call, "process_id", (uint64_t)getpid());
-    nodei_admin_u64(call, "load_bytes", s.disk_bytes);
-    nodei_admin_u64(call, "generation", node->identity.generation);
-    nodei_admin_u64(call, "uptime_seconds",
-                    (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
-    nodei_admin_u64(call, "resident_bytes", resident_bytes());
-    nodei_admin_u64(call, "memtable_bytes", s.memtable_bytes);
-    nodei_admin_bool(call, "gossip_active", nodei_is_clustered(node));
-    nodei_admin_str(call, "data_center", nodei_snitch_dc(&node->settings));
-    nodei_admin_str(call, "rack", nodei_snitch_rack(&node->settings));
-    nodei_admin_u64(call, "schema_epoch", call->schema->epoch);
-    nodei_admin_u64(call, "tables", call->schema->table_count);
-    nodei_admin_u64(call, "sstables", s.sstable_count);
-    nodei_admin_u64(call, "flushes", s.flushes);
-    nodei_admin_u64(call, "compactions", s.compactions);
-    base_json_key(&call->json, "writes_stopped");
-    base_json_bool(&call->json, s.stopped);
-    base_json_key(&call->json, "disk_full");
-    base_json_bool(&call->json, s.disk_full);
-    put_store(call, &s);
-    base_json_key(&call->json, "options");
-    base_json_open_object(&call->json);
-    int rc = nodei_settings_each(&node->settings, put_option, call);
-    base_json_close_object(&call->json);
-    base_json_close_object(&call->json);
-    return rc;
-}
-
-static int run_version(struct nodei_admin *call)
-{
-    base_json_open_object(&call->json);
-    nodei_admin_str(call, "release_version", PACKAGE_VERSION);
-    nodei_admin_u64(call, "format_version", call->node->identity.format_version);
-    nodei_admin_u64(call, "messages_least", nodei_versions().least);
-    nodei_admin_u64(call, "messages_greatest", nodei_versions().greatest);
-    base_json_close_object(&call->json);
-    return BASE_OK;
-}
-
 /* The command table. */
 
 #define CHANGES 1u /* changes state; over HTTP, requires POST and the token */
@@ -165,280 +67,539 @@ static int run_version(struct nodei_admin *call)
 #define LONG 8u    /* may take hours; scheduled so that it does not block short commands */
 #define READ_ONLY_WITHOUT_ARGS 16u /* with CHANGES: read-only when it has no arguments */
 #define IRREVERSIBLE 32u           /* irreversible; the dashboard asks for confirmation */
+
+/* Help texts that several commands share. */
 #define TABLES_HELP                                                                                \
-    "Without arguments, applies to all tables. A table can also be named as KEYSPACE.TABLE.\n"
-#define DATA_HELP "--data DIR opens a standalone data directory instead of contacting a node.\n"
+    "Without KEYSPACE, the command applies to all tables. A single table can "                     \
+    "also be named as KEYSPACE.TABLE."
+#define ADDRESS_HELP                                                                               \
+    "ADDRESS is an address (127.0.0.2 or 127.0.0.2:7000) or a host id, as shown "                  \
+    "by status."
 #define OWNS_HELP                                                                                  \
-    "The Owns column counts the replicas of KEYSPACE. Without KEYSPACE, it covers all keyspaces\n" \
-    "if they have the same replication settings.\n"
+    "The Owns column counts the replicas of KEYSPACE. Without KEYSPACE, it "                       \
+    "covers all keyspaces if they have the same replication settings."
+#define DATA_FLAG                                                                                  \
+    {                                                                                              \
+        "--data DIR", "Open this standalone data directory instead of contacting a node"           \
+    }
 
 /* To add a command, add a row here and write the functions that it names. */
 static const struct command {
-    struct node_admin_command about; /* texts for `ringlet help` and the man page */
+    struct node_command_help about; /* texts for `ringlet help` and the man page */
     unsigned flags;
     size_t arg_count_min, arg_count_max;
     int (*run)(struct nodei_admin *call);
     void (*show)(struct nodei_layout *l, struct base_slice json); /* NULL: print the JSON */
 } commands[] = {
-    {{"assassinate", "ADDRESS", "Remove a member immediately, whatever its state (last resort)",
-      "Rows that no other replica has are lost. ADDRESS is the same as for removenode.\n"},
+    {{.name = "assassinate",
+      .arguments = "ADDRESS",
+      .group = NODE_GROUP_MEMBERSHIP,
+      .summary = "Remove a member immediately, whatever its state (last resort)",
+      .description =
+          "Removes a member from the cluster without the checks of removenode, even if the "
+          "member is still running. Rows that no other replica has are lost. Prefer "
+          "decommission for a live member and removenode for a dead one.\n" ADDRESS_HELP,
+      .examples = "ringlet assassinate 127.0.0.3"},
      CHANGES | IRREVERSIBLE,
      1,
      1,
      nodei_admin_assassinate,
      nodei_show_result},
-    {{"cleanup", "[KEYSPACE [TABLE …]]",
-      "Remove rows that now belong to other members (nodetool cleanup)",
-      TABLES_HELP
-      "A node cleans up automatically after rows have moved; this command waits for that.\n"},
+    {{.name = "cleanup",
+      .arguments = "[KEYSPACE [TABLE …]]",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Remove the rows that this node no longer owns",
+      .description =
+          "Removes the rows whose token ranges have moved to other members, and blocks until "
+          "they are gone. Unlike in Cassandra, this is optional: a node cleans up "
+          "automatically after ranges have moved.\n" TABLES_HELP,
+      .examples = "ringlet cleanup lab"},
      CHANGES | TABLES | LOCAL | LONG,
      0,
      SIZE_MAX,
      nodei_admin_cleanup,
      nodei_show_cleanup},
-    {{"compact", "[KEYSPACE [TABLE …]]",
-      "Merge all SSTables of a table into one (nodetool compact)",
-      TABLES_HELP "Blocks until compaction finishes and prints progress to stderr.\n"},
+    {{.name = "compact",
+      .arguments = "[KEYSPACE [TABLE …]]",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Run a major compaction",
+      .description =
+          "Merges all SSTables of each table into one, and blocks until the compaction has "
+          "finished. Use compactionstats to follow its progress.\n" TABLES_HELP,
+      .examples = "ringlet compact lab readings"},
      CHANGES | TABLES | LOCAL | LONG,
      0,
      SIZE_MAX,
      nodei_admin_compact,
      nodei_show_compact},
-    {{"compactionstats", "", "Show the progress of running compactions and index builds", ""},
+    {{.name = "compactionstats",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show the progress of compactions and index builds",
+      .description =
+          "Shows the compactions, index builds, verifications and scrubs that are running on "
+          "the node, and how far each has progressed.",
+      .examples = "ringlet compactionstats"},
      TABLES | LOCAL,
      0,
      0,
      nodei_admin_compactionstats,
      nodei_show_compactionstats},
-    {{"decommission", "[--force]", "Stream this node's rows to other members and leave the cluster",
-      "Blocks until the rows have been transferred; then the node exits.\n"
-      "  --force  Proceed even if a keyspace would have fewer replicas than its replication "
-      "factor\n"},
+    {{.name = "decommission",
+      .arguments = "[--force]",
+      .group = NODE_GROUP_MEMBERSHIP,
+      .summary = "Stream this node's rows to other members and leave the cluster",
+      .description =
+          "Removes the node at --host from the cluster. The command blocks until the other "
+          "members have received its rows, and the node then exits. To remove a node that is "
+          "down, use removenode.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"-f, --force",
+           "Proceed even if a keyspace would have fewer replicas than its replication factor"}),
+      .examples = "ringlet --host 127.0.0.3 decommission"},
      CHANGES | LOCAL | LONG | IRREVERSIBLE,
      0,
      1,
      nodei_admin_decommission,
      nodei_show_result},
-    {{"describecluster", "",
-      "Show the cluster's name, snitch, schema versions, data centres and keyspaces", ""},
+    {{.name = "describecluster",
+      .arguments = "",
+      .group = NODE_GROUP_RING,
+      .summary = "Show the cluster's name, snitch, schema versions and keyspaces",
+      .description =
+          "Shows the cluster's name, snitch, schema versions, data centres and keyspaces. Use "
+          "it to check that all members agree on the schema.",
+      .examples = "ringlet describecluster"},
      0,
      0,
      0,
      nodei_admin_describecluster,
      nodei_show_describecluster},
-    {{"drain", "", "Stop accepting clients, finish running requests and flush (nodetool drain)",
-      "The process keeps running until it is terminated. SIGTERM also drains the node.\n"},
+    {{.name = "drain",
+      .arguments = "",
+      .group = NODE_GROUP_NODE,
+      .summary = "Stop accepting clients, finish running requests and flush",
+      .description =
+          "Prepares the node for shutdown: it refuses clients, finishes the requests in flight "
+          "and flushes its memtables. The process keeps running, and acts as a replica, until "
+          "it is terminated. SIGTERM also drains the node.",
+      .examples = "ringlet --host 127.0.0.2 drain"},
      CHANGES | LOCAL | IRREVERSIBLE,
      0,
      0,
      nodei_admin_drain,
      nodei_show_drain},
-    {{"flush", "[KEYSPACE [TABLE …]]", "Flush memtables to SSTables (nodetool flush)", TABLES_HELP},
+    {{.name = "flush",
+      .arguments = "[KEYSPACE [TABLE …]]",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Flush memtables to SSTables",
+      .description = "Writes the node's memtables to SSTables, and blocks until they are on "
+                     "disk.\n" TABLES_HELP,
+      .examples = "ringlet flush\n"
+                  "ringlet flush lab readings"},
      CHANGES | TABLES | LOCAL,
      0,
      SIZE_MAX,
      nodei_admin_flush,
      nodei_show_flush},
-    {{"getendpoints", "KEYSPACE TABLE KEY",
-      "Show the replicas of a partition (nodetool getendpoints)",
-      "Write KEY as in CQL, without quotes. Write a composite key as a:b (escape a colon in a\n"
-      "value as \\:), or pass one argument per column.\n"},
+    {{.name = "getendpoints",
+      .arguments = "KEYSPACE TABLE KEY",
+      .group = NODE_GROUP_RING,
+      .summary = "Show the replicas of a partition",
+      .description =
+          "Prints the address of each node that is a replica of the partition with the given "
+          "key.\n"
+          "Write KEY as in CQL, without quotes. Write a composite key as a:b (escape a colon "
+          "in a value as \\:), or pass one argument per column.",
+      .examples = "ringlet getendpoints lab readings attic:2026-11-24"},
      0,
      3,
      SIZE_MAX,
      nodei_admin_getendpoints,
      nodei_show_getendpoints},
-    {{"getlogginglevels", "", "Show the log levels that have been set, by module", ""},
+    {{.name = "getlogginglevels",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show the log levels",
+      .description =
+          "Lists the loggers whose level has been set, by the option logging_levels or by "
+          "setlogginglevel. Every other logger inherits the level of its parent.",
+      .examples = "ringlet getlogginglevels"},
      0,
      0,
      0,
      nodei_admin_getlogginglevels,
      nodei_show_logginglevels},
-    {{"getstreamthroughput", "", "Show the outbound streaming limit", ""},
+    {{.name = "getstreamthroughput",
+      .arguments = "",
+      .group = NODE_GROUP_MEMBERSHIP,
+      .summary = "Show the outbound streaming limit",
+      .description =
+          "Shows the maximum rate at which the node streams data to members that take over "
+          "token ranges.",
+      .examples = "ringlet getstreamthroughput"},
      0,
      0,
      0,
      nodei_admin_getstreamthroughput,
      nodei_show_streamthroughput},
-    {{"gossipinfo", "", "Show this node's gossip information about each member", ""},
+    {{.name = "gossipinfo",
+      .arguments = "",
+      .group = NODE_GROUP_RING,
+      .summary = "Show the gossip state of each member",
+      .description =
+          "Shows the state that this node has most recently received by gossip for each member.",
+      .examples = "ringlet gossipinfo"},
      0,
      0,
      0,
      nodei_admin_gossipinfo,
      nodei_show_gossipinfo},
-    {{"info", "", "Show the node's identity, uptime, load, memory and caches (nodetool info)", ""},
+    {{.name = "info",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show the node's identity, uptime, load, memory and caches",
+      .description =
+          "Shows the node's host id, data centre, rack, uptime, data size, memory use, block "
+          "cache and commit log.",
+      .examples = "ringlet info\n"
+                  "ringlet --host 127.0.0.2 --json info"},
      LOCAL,
      0,
      0,
-     run_info,
+     nodei_admin_info,
      nodei_show_info},
-    {{"listpendinghints", "", "List the hints that this node stores for other nodes", ""},
+    {{.name = "listpendinghints",
+      .arguments = "",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "List the hints that this node stores for other members",
+      .description =
+          "Lists the members for which this node stores hints. A hint is a write that a "
+          "replica has missed. Hinted handoff delivers it when that replica is up again.",
+      .examples = "ringlet listpendinghints"},
      LOCAL,
      0,
      0,
      nodei_admin_listpendinghints,
      nodei_show_listpendinghints},
-    {{"netstats", "", "Show internode message and read repair statistics", ""},
+    {{.name = "netstats",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show streams, internode messages and read repair statistics",
+      .description =
+          "Shows the node's mode, its active streams, its read repair counts, and its messages "
+          "by connection type and by peer.",
+      .examples = "ringlet netstats"},
      0,
      0,
      0,
      nodei_admin_netstats,
      nodei_show_netstats},
-    {{"pausehandoff", "", "Pause hint delivery", ""},
+    {{.name = "pausehandoff",
+      .arguments = "",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "Pause the delivery of hints",
+      .description = "Stops delivering hints from this node until resumehandoff is run. The node "
+                     "continues to store new hints.",
+      .examples = "ringlet pausehandoff"},
      CHANGES | LOCAL,
      0,
      0,
      nodei_admin_pausehandoff,
      nodei_show_handoff},
-    {{"proxyhistograms", "", "Show the latencies of requests coordinated by this node", ""},
+    {{.name = "proxyhistograms",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show the latencies of requests that this node coordinates",
+      .description = "Shows latency percentiles for the requests that this node has coordinated, "
+                     "including the time spent waiting for replicas.",
+      .examples = "ringlet proxyhistograms"},
      0,
      0,
      0,
      nodei_admin_proxyhistograms,
      nodei_show_proxyhistograms},
-    {{"recover", "[--yes] [HOST_ID …]",
-      "Restore the metadata log's quorum after most voters are permanently lost",
-      "Reports which members are unreachable and what would be lost with them. See also\n"
-      "`ringlet cluster recover`, which asks for confirmation.\n"
-      "  --yes    Perform the recovery\n"
-      "  HOST_ID  Do nothing if a member other than these is also unreachable\n"},
+    {{.name = "recover",
+      .arguments = "[--yes] [HOST_ID …]",
+      .group = NODE_GROUP_MEMBERSHIP,
+      .summary = "Restore the metadata log's quorum after losing most voters",
+      .description =
+          "Performs quorum recovery, which lets the surviving members change the schema and "
+          "the membership again after most voters of the metadata log are permanently lost. "
+          "Every member that does not respond is permanently removed.\n"
+          "Without --yes, the command only reports which members are unreachable and what "
+          "would be lost with them. If HOST_IDs are given, it does nothing when any other "
+          "member is also unreachable. `ringlet cluster recover` is the interactive form of "
+          "this command.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--yes", "Perform the recovery instead of only reporting its effect"}),
+      .examples = "ringlet recover\n"
+                  "ringlet recover --yes 9297ccfa-c23d-4af0-bb28-0c3529c179db"},
      CHANGES | LOCAL | LONG | IRREVERSIBLE,
      0,
      SIZE_MAX,
      nodei_admin_recover,
      nodei_show_recover},
-    {{"removenode", "ADDRESS [--force]",
-      "Remove a dead member and stream its rows from the remaining replicas",
-      "ADDRESS is an address (127.0.0.2 or 127.0.0.2:7000) or a host id. If the member returns,\n"
-      "it is notified of its removal.\n"},
+    {{.name = "removenode",
+      .arguments = "ADDRESS [--force]",
+      .group = NODE_GROUP_MEMBERSHIP,
+      .summary = "Remove a dead member and stream its rows from other replicas",
+      .description =
+          "Removes a member that is down. The members that take over its token ranges stream "
+          "the rows from the remaining replicas; netstats shows their progress. If the removed "
+          "member returns, it is notified of its removal.\n" ADDRESS_HELP,
+      .flags = NODE_COMMAND_FLAGS(
+          {"-f, --force",
+           "Proceed even if a keyspace would have fewer replicas than its replication "
+           "factor, or if rows have no other replica and would be lost"}),
+      .examples = "ringlet removenode 127.0.0.3"},
      CHANGES | IRREVERSIBLE,
      1,
      2,
      nodei_admin_removenode,
      nodei_show_result},
-    {{"repair",
-      "[-pr] [-full] [-dc DC | -local] [-st TOKEN] [-et TOKEN] [--without HOST] [KEYSPACE [TABLE "
-      "…]]",
-      "Run anti-entropy repair between this node's ranges and their other replicas",
-      "Each replica receives the data that it lacks. Blocks until the repair finishes.\n"
-      "Every node also repairs automatically once per repair_interval.\n"
-      "  -pr             Repair only this node's primary ranges (when running on every node)\n"
-      "  -full           Include already repaired data (after disk data loss or a backup restore)\n"
-      "  -dc DC          Repair only the replicas in these data centres\n"
-      "  -local          Repair only the replicas in the local data centre\n"
-      "  -st TOKEN       Start of the range (exclusive)\n"
-      "  -et TOKEN       End of the range (inclusive)\n"
-      "  --without HOST  Exclude HOST, which is down, from this and later repairs; otherwise\n"
-      "                  tombstones are kept until it is repaired. HOST keeps its place in the\n"
-      "                  ring and receives all its rows again when it returns. Writes that only\n"
-      "                  HOST had acknowledged are lost.\n"},
+    {{.name = "repair",
+      .arguments = "[OPTIONS] [KEYSPACE [TABLE …]]",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "Run anti-entropy repair on this node's token ranges",
+      .description =
+          "Compares this node's token ranges with their other replicas, and sends each replica "
+          "the data that it lacks. The command blocks until the repair has finished. Without "
+          "KEYSPACE, it repairs all keyspaces. Every node also repairs automatically once per "
+          "repair_interval (default 3 days).\n"
+          "Tombstones are kept until all replicas have been repaired, so a member that stays "
+          "down prevents their removal. --without excludes such a member. It keeps its place "
+          "in the ring and receives all its rows again when it returns, but writes that only "
+          "it had acknowledged are lost.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"-pr, --partitioner-range",
+           "Repair only this node's primary ranges; run it on every node"},
+          {"-full, --full",
+           "Include already repaired data, as needed after disk loss or a restore (default: "
+           "incremental repair)"},
+          {"-dc, --in-dc DC", "Repair only the replicas in this data centre; repeatable"},
+          {"-local, --in-local-dc", "Repair only the replicas in this node's data centre"},
+          {"-st, --start-token TOKEN", "Start after this token (default: the start of the ring)"},
+          {"-et, --end-token TOKEN", "End at this token, inclusive (default: the end of the ring)"},
+          {"-seq, --sequential", "Accepted as in nodetool; ranges are always repaired in sequence"},
+          {"--without HOST", "Exclude HOST, which must be down, from this and later repairs"}),
+      .examples = "ringlet repair -pr\n"
+                  "ringlet repair -full lab readings"},
      CHANGES | LOCAL | LONG,
      0,
      SIZE_MAX,
      nodei_admin_repair,
      nodei_show_repair},
-    {{"repair_admin", "[list | cancel ID]",
-      "Show the progress of repairs running on this node, or cancel one", ""},
+    {{.name = "repair_admin",
+      .arguments = "[list | cancel ID]",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "List or cancel the repairs that are running on this node",
+      .description =
+          "Without arguments or with \"list\", shows the id and the progress of each repair "
+          "that is running on this node. \"cancel ID\" stops the repair with that id.",
+      .examples = "ringlet repair_admin\n"
+                  "ringlet repair_admin cancel 7"},
      CHANGES | LOCAL | READ_ONLY_WITHOUT_ARGS,
      0,
      2,
      nodei_admin_repair_admin,
      nodei_show_repair_admin},
-    {{"resumehandoff", "", "Resume hint delivery", ""},
+    {{.name = "resumehandoff",
+      .arguments = "",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "Resume the delivery of hints",
+      .description = "Resumes the delivery of hints from this node after pausehandoff.",
+      .examples = "ringlet resumehandoff"},
      CHANGES | LOCAL,
      0,
      0,
      nodei_admin_resumehandoff,
      nodei_show_handoff},
-    {{"ring", "[KEYSPACE]", "Show every token and its owner", OWNS_HELP},
+    {{.name = "ring",
+      .arguments = "[KEYSPACE]",
+      .group = NODE_GROUP_RING,
+      .summary = "Show every token and its owner",
+      .description =
+          "Lists the tokens of the ring, each with the address, rack, state and load of the "
+          "member that owns it.\n" OWNS_HELP,
+      .examples = "ringlet ring lab"},
      0,
      0,
      1,
      nodei_admin_ring,
      nodei_show_ring},
-    {{"scrub", "[--data DIR] [-s] [-ns] [KEYSPACE [TABLE …]]",
-      "Salvage corrupt SSTables, accept the loss of the rest, and lift the fences",
-      TABLES_HELP
-      "Keeps every readable row and lists the token ranges that were lost. Deleted rows may "
-      "return\n"
-      "there. Use it only if no other replica has the data: a cluster heals without it.\n"
-      "Unreadable blocks are always skipped (-s), and no snapshot is taken (-ns): copy the data\n"
-      "directory first if you want to keep the corrupt files.\n" DATA_HELP},
+    {{.name = "scrub",
+      .arguments = "[--data DIR] [-s] [-ns] [KEYSPACE [TABLE …]]",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Salvage the readable rows of corrupt SSTables",
+      .description =
+          "Keeps every readable row of corrupt SSTables, accepts the loss of the rest, and "
+          "lifts the fences that block reads of the affected token ranges. It lists the ranges "
+          "that were lost; deleted rows may reappear in them.\n"
+          "Use scrub only if no other replica has the data, because a cluster heals without "
+          "it. No snapshot is taken: copy the data directory first if you want to keep the "
+          "corrupt files.\n" TABLES_HELP,
+      .flags = NODE_COMMAND_FLAGS(
+          DATA_FLAG,
+          {"-s, --skip-corrupted", "Accepted as in nodetool; unreadable blocks are always skipped"},
+          {"-ns, --no-snapshot", "Accepted as in nodetool; a snapshot is never taken"}),
+      .examples = "ringlet scrub lab readings\n"
+                  "ringlet scrub --data app.db-ringlet"},
      CHANGES | LOCAL | LONG | IRREVERSIBLE,
      0,
      SIZE_MAX,
      nodei_admin_scrub,
      nodei_show_scrub},
-    {{"setlogginglevel", "[PART [LEVEL]]", "Set the log level of a module",
-      "PART is a submodule (lsm.compaction, replication.gossip, …), a module (lsm) or ROOT.\n"
-      "LEVEL is ALL, TRACE, DEBUG, INFO, WARN, ERROR or OFF. Without LEVEL, a submodule inherits\n"
-      "its module's level. Without arguments, restores the startup levels (option "
-      "logging_levels).\n"},
+    {{.name = "setlogginglevel",
+      .arguments = "[LOGGER [LEVEL]]",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Set the log level of a module until the next restart",
+      .description =
+          "Sets the level of one logger. LOGGER is a submodule (such as lsm.compaction or "
+          "replication.gossip), a module (such as lsm) or ROOT. LEVEL is ALL, TRACE, DEBUG, "
+          "INFO, WARN, ERROR or OFF.\n"
+          "Without LEVEL, a submodule inherits the level of its module. Without arguments, the "
+          "command restores the levels of the option logging_levels.",
+      .examples = "ringlet setlogginglevel lsm.compaction DEBUG\n"
+                  "ringlet setlogginglevel"},
      CHANGES,
      0,
      2,
      nodei_admin_setlogginglevel,
      nodei_show_nothing},
-    {{"setstreamthroughput", "MIB",
-      "Set the outbound streaming limit in MiB/s until the next restart (0 = unlimited)", ""},
+    {{.name = "setstreamthroughput",
+      .arguments = "MIB",
+      .group = NODE_GROUP_MEMBERSHIP,
+      .summary = "Set the outbound streaming limit until the next restart",
+      .description =
+          "Limits the rate at which the node streams data to other members to MIB mebibytes "
+          "per second (MiB/s). 0 removes the limit. After a restart, the option "
+          "stream_throughput_outbound applies again (default 24 MiB/s).",
+      .examples = "ringlet setstreamthroughput 100"},
      CHANGES | LOCAL,
      1,
      1,
      nodei_admin_setstreamthroughput,
      nodei_show_streamthroughput},
-    {{"status", "[KEYSPACE]",
-      "Show each member's state, load, tokens and ownership (nodetool status)", OWNS_HELP},
+    {{.name = "status",
+      .arguments = "[KEYSPACE]",
+      .group = NODE_GROUP_RING,
+      .summary = "Show each member's state, load, tokens and ownership",
+      .description =
+          "Lists the members of each data centre as this node sees them. The first letter of a "
+          "line is U (up) or D (down), and the second is N (normal), J (joining) or L "
+          "(leaving).\n" OWNS_HELP,
+      .examples = "ringlet status\n"
+                  "ringlet --host 127.0.0.2 status lab"},
      0,
      0,
      1,
      nodei_admin_status,
      nodei_show_status},
-    {{"statushandoff", "", "Show whether hints are being delivered", ""},
+    {{.name = "statushandoff",
+      .arguments = "",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "Show whether hints are being delivered",
+      .description = "Shows whether hinted handoff is running on this node.",
+      .examples = "ringlet statushandoff"},
      LOCAL,
      0,
      0,
      nodei_admin_statushandoff,
      nodei_show_handoff},
-    {{"stop", "VERIFY | SCRUB", "Cancel running verifications and scrubs (nodetool stop)",
-      "Either word cancels both commands and the current pass of the background scrubber.\n"},
+    {{.name = "stop",
+      .arguments = "VERIFY | SCRUB",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Cancel running verifications and scrubs",
+      .description =
+          "Cancels the verify and scrub commands that are running on the node, and the current "
+          "pass of the background scrubber. Both arguments have the same effect. This command "
+          "does not stop the node; send SIGTERM to do that.",
+      .examples = "ringlet stop VERIFY"},
      CHANGES | LOCAL,
      1,
      1,
      nodei_admin_stop,
      nodei_show_nothing},
-    {{"tablestats", "[KEYSPACE | KEYSPACE.TABLE …]",
-      "Show sizes and counts for each table (nodetool tablestats)", TABLES_HELP},
+    {{.name = "tablestats",
+      .arguments = "[KEYSPACE | KEYSPACE.TABLE …]",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show sizes and counts for each table",
+      .description =
+          "Shows the SSTable count, disk space and other statistics of each table on this "
+          "node, including its secondary indexes. Without arguments, the command covers all "
+          "tables.",
+      .examples = "ringlet tablestats lab.readings"},
      TABLES | LOCAL,
      0,
      SIZE_MAX,
      nodei_admin_tablestats,
      nodei_show_tablestats},
-    {{"tpstats", "", "Show active, pending and completed tasks per pool, and dropped messages", ""},
+    {{.name = "tpstats",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show thread pool statistics and dropped messages",
+      .description =
+          "Shows the active, pending and completed tasks of each thread pool, and the number "
+          "of dropped messages by cause.",
+      .examples = "ringlet tpstats"},
      0,
      0,
      0,
      nodei_admin_tpstats,
      nodei_show_tpstats},
-    {{"truncatehints", "[ADDRESS …]", "Delete the hints for the given nodes, or all hints",
-      "ADDRESS is an address (127.0.0.2 or 127.0.0.2:7000) or a host id.\n"},
+    {{.name = "truncatehints",
+      .arguments = "[ADDRESS …]",
+      .group = NODE_GROUP_REPAIR,
+      .summary = "Delete the hints that this node stores",
+      .description =
+          "Deletes the hints for the given members or, without arguments, all hints. Those "
+          "members then receive the missed writes only through repair.\n" ADDRESS_HELP,
+      .examples = "ringlet truncatehints 127.0.0.3"},
      CHANGES | LOCAL | IRREVERSIBLE,
      0,
      SIZE_MAX,
      nodei_admin_truncatehints,
      nodei_show_truncatehints},
-    {{"verify", "[--data DIR] [-e] [-f] [KEYSPACE [TABLE …]]",
-      "Check all SSTables and index files, and fence unreadable ranges",
-      TABLES_HELP
-      "Exits with status 1 if a file is corrupt or a range is fenced. `compactionstats` shows the\n"
-      "progress. Every block is always read (-e), and nodetool's -f is not required.\n" DATA_HELP},
+    {{.name = "verify",
+      .arguments = "[--data DIR] [-e] [-f] [KEYSPACE [TABLE …]]",
+      .group = NODE_GROUP_MAINTENANCE,
+      .summary = "Check SSTables and index files for corruption",
+      .description =
+          "Reads every block of the SSTables and index files, and fences the token ranges that "
+          "are unreadable, so that no read returns incomplete data from them. The exit status "
+          "is 1 if a file is corrupt or a range is fenced. Use compactionstats to follow the "
+          "progress.\n" TABLES_HELP,
+      .flags = NODE_COMMAND_FLAGS(
+          DATA_FLAG,
+          {"-e, --extended-verify", "Accepted as in nodetool; every block is always read"},
+          {"-f, --force", "Accepted as in nodetool; it is not required"}),
+      .examples = "ringlet verify lab\n"
+                  "ringlet verify --data app.db-ringlet"},
      CHANGES | LOCAL | LONG,
      0,
      SIZE_MAX,
      nodei_admin_verify,
      nodei_show_verify},
-    {{"version", "", "Show the node's version", ""}, 0, 0, 0, run_version, nodei_show_version},
-    {{"viewbuildstatus", "KEYSPACE VIEW | KEYSPACE.VIEW",
-      "Show whether each member has built a materialized view", ""},
+    {{.name = "version",
+      .arguments = "",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show the node's version",
+      .description = "Shows the release version of the node.",
+      .examples = "nodetool version"},
+     0,
+     0,
+     0,
+     nodei_admin_version,
+     nodei_show_version},
+    {{.name = "viewbuildstatus",
+      .arguments = "KEYSPACE VIEW | KEYSPACE.VIEW",
+      .group = NODE_GROUP_MONITORING,
+      .summary = "Show whether each member has built a materialized view",
+      .description =
+          "Asks every member whether it has finished building the materialized view from the "
+          "existing rows of its base table.",
+      .examples = "ringlet viewbuildstatus lab.readings_by_day"},
      LONG,
      1,
      2,
@@ -446,7 +607,7 @@ static const struct command {
      nodei_show_viewbuildstatus},
 };
 
-const struct node_admin_command *node_admin_command(size_t i)
+const struct node_command_help *node_admin_command(size_t i)
 {
     return i < BASE_COUNT(commands) ? &commands[i].about : NULL;
 }
@@ -478,19 +639,32 @@ bool nodei_admin_is_long(const char *command)
     return known && (known->flags & LONG);
 }
 
+/* Writes the description of a command and one line for each of its flags as one JSON string. */
+static int put_help(struct base_json_writer *w, const struct node_command_help *help)
+{
+    struct base_buf text;
+    base_buf_init(&text, 1 << 16);
+    int rc = base_buf_printf(&text, "%s\n", help->description);
+    for (const struct node_command_flag *f = help->flags; rc == BASE_OK && f && f->syntax; f++)
+        rc = base_buf_printf(&text, "  %s: %s\n", f->syntax, f->text);
+    base_json_string(w, base_buf_view(&text));
+    base_buf_fini(&text);
+    return rc;
+}
+
 int nodei_admin_list(struct base_buf *json, struct base_err *err)
 {
     struct base_json_writer w;
     base_json_writer_init(&w, json);
     base_json_open_array(&w);
-    for (size_t i = 0; i < BASE_COUNT(commands); i++) {
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(commands); i++) {
         const struct command *command = &commands[i];
         const struct {
             const char *key, *text;
         } texts[] = {{"name", command->about.name},
                      {"arguments", command->about.arguments},
-                     {"summary", command->about.summary},
-                     {"help", command->about.help}};
+                     {"summary", command->about.summary}};
         const struct {
             const char *key;
             unsigned flag;
@@ -501,6 +675,8 @@ int nodei_admin_list(struct base_buf *json, struct base_err *err)
             base_json_key(&w, texts[k].key);
             base_json_str(&w, texts[k].text);
         }
+        base_json_key(&w, "help");
+        rc = put_help(&w, &command->about);
         for (size_t k = 0; k < BASE_COUNT(flags); k++) {
             base_json_key(&w, flags[k].key);
             base_json_bool(&w, command->flags & flags[k].flag);
@@ -508,7 +684,8 @@ int nodei_admin_list(struct base_buf *json, struct base_err *err)
         base_json_close_object(&w);
     }
     base_json_close_array(&w);
-    int rc = base_json_finish(&w);
+    if (rc == BASE_OK)
+        rc = base_json_finish(&w);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_words(rc));
 }
 

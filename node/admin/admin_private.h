@@ -123,6 +123,9 @@ int nodei_admin_getendpoints(struct nodei_admin *call);
 int nodei_admin_gossipinfo(struct nodei_admin *call);
 int nodei_admin_ring(struct nodei_admin *call);
 int nodei_admin_status(struct nodei_admin *call);
+/* info.c */
+int nodei_admin_info(struct nodei_admin *call);
+int nodei_admin_version(struct nodei_admin *call);
 /* logging.c */
 int nodei_admin_getlogginglevels(struct nodei_admin *call);
 int nodei_admin_setlogginglevel(struct nodei_admin *call);

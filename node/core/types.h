@@ -37,11 +37,37 @@ struct node_async_write {
     uint64_t space[192]; /* reserved for the node */
 };
 
-/* The description of a nodetool command. */
-struct node_admin_command {
-    const char *name, *arguments; /* `arguments` as in a usage line, or "" */
-    const char *summary;          /* one line */
-    const char *help;             /* further lines, or "" */
+/* The task under which `ringlet help` lists a command, in the order of that list. */
+enum node_command_group {
+    NODE_GROUP_NONE, /* a subcommand, which the help of its parent command lists */
+    NODE_GROUP_START,
+    NODE_GROUP_QUERY,
+    NODE_GROUP_NODE,
+    NODE_GROUP_RING,
+    NODE_GROUP_MEMBERSHIP,
+    NODE_GROUP_REPAIR,
+    NODE_GROUP_MAINTENANCE,
+    NODE_GROUP_MONITORING,
+    NODE_GROUP_OFFLINE,
+    NODE_GROUP_COUNT
+};
+/* One flag in the help of a command. */
+struct node_command_flag {
+    const char *syntax; /* every spelling and the value, such as "-f, --file FILE" */
+    const char *text;   /* the effect, with the unit and the default; no final period */
+};
+/* Builds node_command_help.flags from {syntax, text} pairs. Use it only at file scope. */
+#define NODE_COMMAND_FLAGS(...) ((const struct node_command_flag[]){__VA_ARGS__, {NULL, NULL}})
+/* The help of a command, from which `ringlet help`, the man page and the dashboard are generated.
+ * The texts are not wrapped. */
+struct node_command_help {
+    const char *name;      /* a subcommand has two words, such as "cluster create" */
+    const char *arguments; /* as in a usage line, or "" if the command takes none */
+    enum node_command_group group;
+    const char *summary;                   /* one imperative line without a final period */
+    const char *description;               /* full sentences; a newline separates paragraphs */
+    const struct node_command_flag *flags; /* NULL, or an array that ends with a NULL syntax */
+    const char *examples;                  /* shell commands, separated by newlines */
 };
 
 /* The context of a conditional insert in its SQL transaction (node_insert_if_absent()). */

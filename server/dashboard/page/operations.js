@@ -12,9 +12,6 @@ import { memberSelect } from './members.js';
 export const words = text =>
     (text.match(/'[^']*'|"[^"]*"|\S+/g) || []).map(word => word.replace(/^(['"])(.*)\1$/, '$2'));
 
-/* Rejoins help paragraphs that were wrapped for a terminal. */
-const flow = text => text.trim().replace(/([^.:])\n(?![- ])/g, '$1 ');
-
 const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 const labelOf = key => key.replaceAll('_', ' ');
@@ -58,7 +55,7 @@ function confirm(command, node, line) {
     const name = node.replace(/:\d+$/, '');
     const question = [
         el('p', sentence(command.summary)),
-        el('p.help', flow(command.help)),
+        el('p.help', command.help.trim()),
         el('p', 'Equivalent command: ', el('code', line)),
     ];
     if (command.final) {
@@ -130,7 +127,7 @@ function operation(command, chosen) {
                 'form.operation',
                 { onsubmit: send },
                 el('p', sentence(command.summary)),
-                command.help ? el('p.help', flow(command.help)) : null,
+                el('p.help', command.help.trim()),
                 el('div.fields', node.element, el('label.wide', el('span', 'Arguments'), given), button),
                 result,
             ),

@@ -1,0 +1,556 @@
+/* The command table: the help and the function of each of the program's own commands and
+ * subcommands. The nodetool commands come from the table in node/admin/admin.c. */
+#include <string.h>
+
+#include "cli/command_table.h"
+#include "cli/copy/copy.h"
+#include "cli/core/command.h"
+#include "cli/shell/shell.h"
+#include "cli/sql/sql.h"
+#include "cli/stress/stress.h"
+#include "node/client.h"
+
+/* Help texts that several commands share. */
+#define NODE_HELP "A NODE can be written as node2, 2 or 127.0.0.2."
+#define LOCATION_HELP                                                                              \
+    "a Ringlet cluster (http://HOST:PORT,…), a cluster that speaks the native "                  \
+    "protocol (cassandra://[USER@]HOST[:PORT],…) or the data directory of an "                   \
+    "embedded store (app.db-ringlet)."
+#define SSTABLE_HELP "PATH is a data directory or one .sst file."
+#define STRESS_HELP "`ringlet help stress` lists the options that all workloads accept."
+#define DIR_FLAG                                                                                   \
+    {                                                                                              \
+        "--dir DIR", "Use this cluster directory (default ./ringlet-cluster)"                      \
+    }
+#define JSON_FLAG                                                                                  \
+    {                                                                                              \
+        "--json", "Print the result as JSON"                                                       \
+    }
+
+static const struct node_command_flag directory_flags[] = {
+    DIR_FLAG,
+    JSON_FLAG,
+    {NULL, NULL},
+};
+static const struct node_command_flag create_flags[] = {
+    {"-n, --nodes N", "Create N nodes (default 3)"},
+    {"--dc NAME:N,…", "Create N nodes in each data centre, each node in its own rack"},
+    {"--rf N", "Use this replication factor in the printed example (default 3)"},
+    {"--set NAME=VALUE", "Set an option of `ringlet node` on all nodes; repeatable"},
+    {"--any-port", "Use free ports, so that several clusters can coexist"},
+    DIR_FLAG,
+    JSON_FLAG,
+    {NULL, NULL},
+};
+static const struct node_command_flag node_flags[] = {
+    {"--config FILE", "Read options from this YAML file, which overrides DIR/ringlet.yaml"},
+    {"--data DIR", "Use this data directory (default ./ringlet-data)"},
+    {"--listen HOST:PORT", "Serve HTTP on this address (default 127.0.0.1:7000)"},
+    {"--cql HOST:PORT", "Serve CQL clients on this address (default port 9042)"},
+    {"--seeds HOST:PORT,…", "Join the cluster of these members (default: none)"},
+    {"--dc NAME", "Place the node in this data centre (default datacenter1)"},
+    {"--rack NAME", "Place the node in this rack (default rack1)"},
+    {"--log-format text|json", "Write the log in this format (default text)"},
+    {"--NAME=VALUE", "Set any option by its cassandra.yaml name; `ringlet config` lists them"},
+    {NULL, NULL},
+};
+
+/* `ringlet help` lists the commands of a group in this order. A subcommand follows its parent and
+ * has the parent's function, which receives the subcommand's name as its first argument. */
+static const struct {
+    struct node_command_help help;
+    int (*run)(const struct cli_options *options, const struct cli_command *command, int argc,
+               char **argv);
+} own_commands[] = {
+    {{.name = "cluster",
+      .arguments = "SUBCOMMAND [OPTIONS] [NODE …]",
+      .group = NODE_GROUP_START,
+      .summary = "Create and manage a development cluster on this machine",
+      .description =
+          "Runs a cluster of processes on 127.0.0.1, 127.0.0.2 and so on, with all its files "
+          "in one directory. The nodes use the port given by `ringlet --port` (default 7000). "
+          "Every subcommand can safely be repeated, even after it was interrupted. " NODE_HELP "\n"
+          "The subcommand recover is an exception: it applies to any cluster, and takes only "
+          "--yes.",
+      .flags = NODE_COMMAND_FLAGS(DIR_FLAG, JSON_FLAG),
+      .examples = "ringlet cluster create\n"
+                  "ringlet cluster stop node2\n"
+                  "ringlet cluster destroy"},
+     cli_any_cluster},
+    {{.name = "cluster create",
+      .arguments = "[OPTIONS]",
+      .summary = "Create and start a cluster",
+      .description =
+          "Creates the cluster directory, starts the nodes, waits until they all see each "
+          "other, and prints how to connect. The nodes keep running after the command has "
+          "exited.",
+      .flags = create_flags,
+      .examples = "ringlet cluster create\n"
+                  "ringlet cluster create --dc dc1:2,dc2:1 --set commitlog_sync=batch"},
+     cli_any_cluster},
+    {{.name = "cluster run",
+      .arguments = "[OPTIONS]",
+      .summary = "Run a temporary cluster in the foreground",
+      .description =
+          "Creates a cluster and destroys it on Ctrl-C, on SIGTERM, or when a pipe on standard "
+          "input closes. It is meant for tests: no node is left behind, however the test ends. "
+          "The cluster is in a temporary directory, unless --dir names a new one. With --json, "
+          "the command prints the cluster's ports on one line when all nodes are ready.",
+      .flags = create_flags,
+      .examples = "ringlet cluster run -n 1\n"
+                  "ringlet --json cluster run --any-port"},
+     cli_any_cluster},
+    {{.name = "cluster start",
+      .arguments = "[OPTIONS] [NODE …]",
+      .summary = "Start nodes that are down",
+      .description = "Starts the named nodes, or all nodes that are down, and waits until they are "
+                     "up. " NODE_HELP,
+      .flags = directory_flags,
+      .examples = "ringlet cluster start\n"
+                  "ringlet cluster start node2"},
+     cli_any_cluster},
+    {{.name = "cluster stop",
+      .arguments = "[OPTIONS] [NODE …]",
+      .summary = "Drain and stop nodes",
+      .description = "Sends SIGTERM to the named nodes, or to all nodes, and waits until they have "
+                     "exited. A node that has not exited after 30 seconds is killed. The data is "
+                     "kept. " NODE_HELP,
+      .flags = directory_flags,
+      .examples = "ringlet cluster stop\n"
+                  "ringlet cluster stop node2 node3"},
+     cli_any_cluster},
+    {{.name = "cluster status",
+      .arguments = "[OPTIONS]",
+      .summary = "Show each node's process and its state in the cluster",
+      .description =
+          "Prints one line per node. The State column shows the state of the process, and the "
+          "Status column shows the cluster's view of the node, as in `ringlet status`.",
+      .flags = directory_flags,
+      .examples = "ringlet cluster status --dir /tmp/demo"},
+     cli_any_cluster},
+    {{.name = "cluster add",
+      .arguments = "[OPTIONS]",
+      .summary = "Add a node",
+      .description =
+          "Creates and starts one more node, which bootstraps: it joins the ring and takes "
+          "over its share of the rows.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--dc NAME", "Data centre of the new node (default: that of the first node)"}, DIR_FLAG,
+          JSON_FLAG),
+      .examples = "ringlet cluster add\n"
+                  "ringlet cluster add --dc dc2"},
+     cli_any_cluster},
+    {{.name = "cluster remove",
+      .arguments = "[OPTIONS] NODE …",
+      .summary = "Remove nodes and delete their files",
+      .description =
+          "Removes nodes from the ring and deletes their files. A running node hands its rows "
+          "over (decommission). A stopped node is removed by another node (removenode). " NODE_HELP,
+      .flags = directory_flags,
+      .examples = "ringlet cluster remove node4"},
+     cli_any_cluster},
+    {{.name = "cluster kill",
+      .arguments = "[OPTIONS] NODE …",
+      .summary = "Kill nodes to simulate a crash",
+      .description =
+          "Sends SIGKILL to the named nodes. Their data is kept, and `ringlet cluster start` "
+          "restarts them. " NODE_HELP,
+      .flags = directory_flags,
+      .examples = "ringlet cluster kill node3"},
+     cli_any_cluster},
+    {{.name = "cluster pause",
+      .arguments = "[OPTIONS] NODE …",
+      .summary = "Suspend nodes to simulate a hang",
+      .description =
+          "Sends SIGSTOP to the named nodes. They keep their connections open but do not "
+          "respond until they are resumed. " NODE_HELP,
+      .flags = directory_flags,
+      .examples = "ringlet cluster pause node2"},
+     cli_any_cluster},
+    {{.name = "cluster resume",
+      .arguments = "[OPTIONS] NODE …",
+      .summary = "Resume paused nodes",
+      .description = "Sends SIGCONT to the named nodes. " NODE_HELP,
+      .flags = directory_flags,
+      .examples = "ringlet cluster resume node2"},
+     cli_any_cluster},
+    {{.name = "cluster destroy",
+      .arguments = "[OPTIONS]",
+      .summary = "Kill all nodes and delete the cluster",
+      .description = "Kills all nodes and deletes their data. Only the files that create made are "
+                     "removed, so the directory remains if it contains others.",
+      .flags = directory_flags,
+      .examples = "ringlet cluster destroy"},
+     cli_any_cluster},
+    {{.name = "cluster recover",
+      .arguments = "[--yes]",
+      .summary = "Recover any cluster that has lost most of its voters",
+      .description =
+          "Lets the surviving members continue after most voters of the metadata log are "
+          "permanently lost. The command contacts the live node at `ringlet --host`, reports "
+          "what would be lost, and asks for confirmation. Every member that does not respond "
+          "is permanently removed, so first start every node that can still be started.",
+      .flags = NODE_COMMAND_FLAGS({"--yes", "Recover without asking for confirmation"}),
+      .examples = "ringlet --host 10.0.0.1 cluster recover"},
+     cli_any_cluster},
+    {{.name = "help",
+      .arguments = "[COMMAND [SUBCOMMAND]]",
+      .group = NODE_GROUP_START,
+      .summary = "Show the list of commands, or the help of one command",
+      .description =
+          "Without arguments, lists the commands by task. With a command, shows its usage, "
+          "options and examples, as `ringlet COMMAND --help` does.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--man", "Print the options and commands as roff source for the man page"}),
+      .examples = "ringlet help repair\n"
+                  "ringlet help cluster create"},
+     cli_help},
+    {{.name = "version",
+      .arguments = "",
+      .group = NODE_GROUP_START,
+      .summary = "Show the program's version",
+      .description =
+          "Prints the version of this program. To see the version of a running node, use "
+          "`ringlet --json info`.",
+      .examples = "ringlet version"},
+     cli_version},
+    {{.name = "shell",
+      .arguments = "[OPTIONS] [HOST [PORT]]",
+      .group = NODE_GROUP_QUERY,
+      .summary = "Run a CQL shell that works like cqlsh",
+      .description =
+          "Connects to Ringlet or Apache Cassandra over the native protocol. The default "
+          "address is $CQLSH_HOST and $CQLSH_PORT, or else 127.0.0.1 and 9042. The exit status "
+          "is 2 if a statement from -e, -f or standard input failed.\n"
+          "Type HELP to list the shell's own commands, such as DESCRIBE, CONSISTENCY and COPY. "
+          "Tab completes a word, Ctrl-C cancels a statement, and Ctrl-R searches the history. "
+          "The history is saved in ~/.local/state/ringlet/shell_history (mode 0600), without "
+          "statements that contain passwords.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"-e, --execute CQL", "Run these statements and exit"},
+          {"-f, --file FILE", "Run the statements in FILE and exit"},
+          {"-k, --keyspace KEYSPACE", "Start in this keyspace"},
+          {"-u, --username USER", "Log in as USER, and prompt for the password if none is given"},
+          {"-p, --password PASSWORD", "Log in with this password; other local users may see it"},
+          {"--password-file FILE", "Read the password from the first line of FILE"},
+          {"--ssl", "Use TLS and trust the system's certificate authorities"},
+          {"--cacert FILE", "Use TLS and trust the certificate authorities in FILE (PEM)"},
+          {"--cert FILE", "Use TLS and present this client certificate (PEM)"},
+          {"--key FILE", "Read the client certificate's private key from FILE (PEM)"},
+          {"--request-timeout SECONDS", "Wait this long for a response (default 10)"},
+          {"--connect-timeout SECONDS", "Wait this long for a connection (default 5)"},
+          {"--protocol-version N", "Use protocol version 3, 4 or 5 (default: the node's newest)"},
+          {"--cqlversion VERSION", "Request this version of CQL, such as 3.4.7"},
+          {"--encoding NAME", "Accepted as in cqlsh; only utf-8 is supported"},
+          {"-C, --color", "Use colours (the default on a terminal)"},
+          {"--no-color", "Do not use colours"},
+          {"-t, --tty", "Behave as on a terminal even if the input is not one"},
+          {"--disable-history", "Do not save statements in the history file"},
+          {"-v, --version", "Show the program's version; must be the first argument"}),
+      .examples = "ringlet shell\n"
+                  "ringlet shell 127.0.0.2 -u alice -k lab\n"
+                  "ringlet shell -e \"SELECT * FROM lab.readings LIMIT 5\""},
+     cli_shell},
+    {{.name = "sql",
+      .arguments = "[OPTIONS] [LOCATION]",
+      .group = NODE_GROUP_QUERY,
+      .summary = "Run SQL on the tables of a cluster or a data directory",
+      .description =
+          "Runs SQLite statements, including joins and aggregates, on tables named "
+          "KEYSPACE.TABLE. It reads them from -e, -f or standard input, and stops at the first "
+          "error. `ringlet --json sql` prints one line of JSON per statement. The dot commands "
+          "of sqlite3 are not available.\n"
+          "LOCATION is " LOCATION_HELP " The default is the node at --host and --port.\n"
+          "With --safe, statements can read and change all tables of LOCATION, but cannot "
+          "reach files or other addresses. They cannot use node=, ringlet_open, ringlet_close, "
+          "ringlet_connect, ringlet_source, ringlet_nodetool, load_extension, FTS, R-Tree or "
+          "most pragmas. SQLite may allocate 256 MiB; time is not limited. See \"Untrusted "
+          "SQL\" in operations.md.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"-e, --execute SQL", "Run these statements"},
+          {"-f, --file FILE", "Run the statements in FILE"},
+          {"-k, --keyspace KEYSPACE", "Look up unqualified table names in KEYSPACE"},
+          {"--consistency LEVEL",
+           "Read and write at this consistency level (default LOCAL_QUORUM)"},
+          {"--rows N", "Show at most N rows of each result (default: all rows)"},
+          {"--safe", "Confine the statements, because they are untrusted"}),
+      .examples = "ringlet sql -e \"SELECT sensor, avg(celsius) FROM lab.readings GROUP BY "
+                  "sensor\"\n"
+                  "ringlet --json sql -k lab -f report.sql app.db-ringlet"},
+     cli_sql},
+    {{.name = "copy",
+      .arguments = "[OPTIONS] FROM TO [KEYSPACE[.TABLE] …]",
+      .group = NODE_GROUP_QUERY,
+      .summary = "Copy keyspaces and tables between clusters or data directories",
+      .description =
+          "Copies the named keyspaces and tables from FROM to TO, and creates any missing "
+          "keyspaces, types, tables and indexes. Values and collection elements keep their "
+          "write times and TTLs, and newer values at TO are preserved. To resume an "
+          "interrupted copy, run the same command again.\n"
+          "Each of FROM and TO is " LOCATION_HELP
+          " A directory may be in use. A cluster may need credentials: the cluster secret for "
+          "http://, or a password for cassandra://, which can also be given in "
+          "$RINGLET_PASSWORD.\n"
+          "Afterwards the command compares both sides, including write times and TTLs, and "
+          "exits with status 1 if they differ. It warns about anything that CQL could not "
+          "transfer, and about differences in column order.\n"
+          "Deletions are copied only with --follow, which writes only the differences and "
+          "deletes the data that FROM no longer has. Writes made at TO since the start are "
+          "kept.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"--follow", "Repeat until both sides are equal"},
+          {"-j, --jobs N", "Copy N parts concurrently, from 1 to 64 (default 4)"},
+          {"--consistency LEVEL",
+           "Read and write at this consistency level (default LOCAL_QUORUM)"},
+          {"--no-check", "Skip the comparison; cannot be combined with --follow"},
+          {"--from-secret FILE", "Read the password or cluster secret for FROM from FILE"},
+          {"--to-secret FILE", "Read the password or cluster secret for TO from FILE"}),
+      .examples = "ringlet copy cassandra://10.0.0.1 http://127.0.0.1:7000 lab\n"
+                  "ringlet copy --follow --jobs 8 app.db-ringlet http://127.0.0.1:7000 "
+                  "lab.readings"},
+     cli_copy},
+    {{.name = "stress",
+      .arguments = "write|read|mixed|user [OPTIONS]",
+      .group = NODE_GROUP_QUERY,
+      .summary = "Generate load and measure throughput and latency",
+      .description =
+          "Runs a load test with the arguments and the default table of cassandra-stress. It "
+          "uses the native protocol, so it also works with Apache Cassandra and ScyllaDB. From "
+          "protocol version 4, each request is routed to a replica of its partition. For TLS, "
+          "put --ssl or --cacert FILE before \"stress\".\n"
+          "Several settings can follow one group, as in \"-rate threads=100 fixed=5000/s\". "
+          "Numbers accept the suffixes k, m and b, and times the suffixes s, m and h.\n"
+          "A connection that is lost or unresponsive for 12 seconds is reopened, and its "
+          "requests in flight count as errors. If no node is reachable, the run ends after 30 "
+          "seconds. The exit status is 1 if an operation failed or a row was missing or wrong.",
+      .flags = NODE_COMMAND_FLAGS(
+          {"n=N", "Run N operations (default 1m, unless duration= is given)"},
+          {"duration=TIME", "Run for this long, such as 30s or 5m"},
+          {"cl=LEVEL", "Use this consistency level (default LOCAL_ONE)"},
+          {"serial-cl=LEVEL", "Use SERIAL or LOCAL_SERIAL for LWTs (default SERIAL)"},
+          {"warmup=N", "Warm up with N operations (default n/4, at most 50k)"},
+          {"no-warmup", "Skip the warm-up"},
+          {"truncate=never|once|always", "Truncate the table before the run (default never)"},
+          {"check=true|false", "Verify the values read (default true; false for user)"},
+          {"-rate threads=N", "Keep N requests in flight (default 50)"},
+          {"-rate connections=N", "Open N connections (default 8)"},
+          {"-rate loops=N", "Use N client threads (default 1)"},
+          {"-rate fixed=N/s",
+           "Send N operations per second, and measure latency from when each was due "
+           "(default: no limit)"},
+          {"-rate throttle=N/s", "Like fixed=, but measure latency from when each was sent"},
+          {"-node ADDRESS,…", "Discover the cluster from these nodes (default: --host)"},
+          {"-node whitelist", "Use only the listed nodes"},
+          {"-node datacenter=NAME", "Use this data centre (default: that of the first node)"},
+          {"-port native=PORT", "Connect to this port (default 9042)"},
+          {"-mode user=NAME", "Log in as this user"},
+          {"-mode password=PASSWORD", "Log in with this password; other local users may see it"},
+          {"-mode password-file=FILE", "Read the password from the first line of FILE"},
+          {"-mode protocolVersion=N", "Use protocol version 3, 4 or 5 (default: the newest)"},
+          {"-mode compression=lz4|none", "Compress requests and responses (default none)"},
+          {"-schema keyspace=NAME", "Use this keyspace (default keyspace1)"},
+          {"-schema replication-factor=N",
+           "Create it with SimpleStrategy and N replicas (default 1)"},
+          {"-schema replication=MAP", "Create it with this replication map, without the braces"},
+          {"-col n=N", "Create N value columns (default 5)"},
+          {"-col size=BYTES", "Write text and blob values of this size (default 34)"},
+          {"-col key-size=BYTES", "Write partition keys of this size, at least 8 (default 10)"},
+          {"-pop seq=FROM..TO", "Use these keys in order (default for write and user: 1..n)"},
+          {"-pop dist=NAME(FROM..TO)",
+           "Draw keys from a uniform, gaussian or seq distribution (default for read and "
+           "mixed: gaussian(1..n))"},
+          {"-pop seed=N", "Seed the random number generator (default 0)"},
+          {"-log hdrfile=FILE", "Write the latency distribution in HdrHistogram's format"},
+          {"-log interval=TIME", "Report progress at this interval (default 1s)"},
+          {"-log quiet", "Do not report progress"},
+          {"-errors ignore",
+           "Exit with status 0 despite errors, and continue while no node is reachable"},
+          {"-pid PID,…", "Report the CPU time per operation of these local servers"}, JSON_FLAG),
+      .examples = "ringlet stress write n=1m -rate threads=50\n"
+                  "ringlet stress read duration=30s cl=QUORUM -node 10.0.0.1,10.0.0.2"},
+     cli_stress},
+    {{.name = "stress write",
+      .arguments = "[OPTIONS]",
+      .summary = "Insert rows into the default table",
+      .description =
+          "Creates the table keyspace1.standard1 if it is missing, and inserts rows into it. "
+          "By default, a row has a 10-byte blob key and five 34-byte blobs. " STRESS_HELP,
+      .examples = "ringlet stress write n=100k -schema replication-factor=3"},
+     cli_stress},
+    {{.name = "stress read",
+      .arguments = "[OPTIONS]",
+      .summary = "Read and verify the rows that write inserted",
+      .description =
+          "Reads rows from keyspace1.standard1 and compares them with the values that `ringlet "
+          "stress write` wrote. Use the same key range and -col settings as for that "
+          "run. " STRESS_HELP,
+      .examples = "ringlet stress read n=100k -pop 'dist=uniform(1..100k)'"},
+     cli_stress},
+    {{.name = "stress mixed",
+      .arguments = "[OPTIONS]",
+      .summary = "Run a mix of writes and reads on the default table",
+      .description =
+          "Chooses a write or a read of keyspace1.standard1 at random for each operation. Run "
+          "`ringlet stress write` first, so that the rows to be read exist. " STRESS_HELP,
+      .flags =
+          NODE_COMMAND_FLAGS({"ratio(write=N,read=N)",
+                              "Weight the operations (default 1 each; 0 if left out of the list)"}),
+      .examples = "ringlet stress mixed 'ratio(write=1,read=3)' duration=1m -rate fixed=5000/s"},
+     cli_stress},
+    {{.name = "stress user",
+      .arguments = "table=KEYSPACE.TABLE [OPTIONS]",
+      .summary = "Run your own statements on your own table",
+      .description =
+          "Runs CQL statements whose bind markers are filled with generated values for their "
+          "columns. Two operations are predefined: \"insert\" writes one row, and \"read\" "
+          "reads one partition. " STRESS_HELP,
+      .flags = NODE_COMMAND_FLAGS(
+          {"table=KEYSPACE.TABLE", "Use this table (required)"},
+          {"schema=FILE", "Run the CQL statements in FILE first, to create the table"},
+          {"rows=N", "Generate N rows per partition (default 1)"},
+          {"query:NAME=CQL", "Define an operation called NAME; repeatable"},
+          {"ops(NAME=N,…)", "Weight the operations (default 1 for insert and for each query)"}),
+      .examples = "ringlet stress user schema=lab.cql table=lab.readings rows=100 "
+                  "'ops(insert=4,read=1)'\n"
+                  "ringlet stress user table=lab.users 'query:name=SELECT name FROM lab.users "
+                  "WHERE id = ?'"},
+     cli_stress},
+    {{.name = "node",
+      .arguments = "[OPTIONS]",
+      .group = NODE_GROUP_NODE,
+      .summary = "Run a node in the foreground",
+      .description =
+          "Runs a node until SIGTERM or Ctrl-C, which drain it: it flushes its memtables and "
+          "exits. Its HTTP port serves other nodes, SQL connections, the dashboard, /healthz, "
+          "/readyz, /metrics and /api/v1/. The log goes to standard error, one line per "
+          "event.\n"
+          "Without seeds, or with its own address as the first seed, the node may form a new "
+          "cluster. A non-loopback --listen address requires cluster_secret_file or mutual "
+          "TLS, and a non-loopback --cql address requires authenticator=PasswordAuthenticator.",
+      .flags = node_flags,
+      .examples = "ringlet node --data /var/lib/ringlet --commitlog_sync=batch\n"
+                  "ringlet node --data node2 --listen 127.0.0.2:7000 --cql 127.0.0.2:9042 "
+                  "--seeds 127.0.0.1:7000"},
+     cli_node},
+    {{.name = "config",
+      .arguments = "[NAME] [OPTIONS]",
+      .group = NODE_GROUP_NODE,
+      .summary = "Show a node's options, their values and the source of each value",
+      .description =
+          "Shows the configuration that `ringlet node` would have with the same arguments, "
+          "with a description of each option. With NAME, it shows only that option. For a "
+          "running node, use SELECT * FROM system_views.settings.",
+      .flags = node_flags,
+      .examples = "ringlet config --data /var/lib/ringlet\n"
+                  "ringlet config commitlog_sync"},
+     cli_config},
+    {{.name = "inspect",
+      .arguments = "[--json] PATH …",
+      .group = NODE_GROUP_OFFLINE,
+      .summary = "Decode any file of a data directory, or list its files",
+      .description =
+          "Prints the contents of a commit log segment, manifest, SSTable, index, catalog or "
+          "other file of a data directory. The type is detected from the contents, not from "
+          "the name. For a directory, the command prints one line per file. Keys and values "
+          "appear as CQL literals if the directory's catalog is readable, and otherwise as "
+          "bytes.\n"
+          "Files are only read, so they may belong to a running node. Corruption is reported "
+          "on a line that begins with DAMAGED. The data after it is also shown, and the exit "
+          "status is 1.",
+      .flags = NODE_COMMAND_FLAGS({"--json", "Print one JSON object per line"}),
+      .examples = "ringlet inspect ringlet-data"},
+     cli_inspect},
+    {{.name = "sstable",
+      .arguments = "dump|metadata|verify PATH",
+      .group = NODE_GROUP_OFFLINE,
+      .summary = "Dump, describe or verify SSTables",
+      .description = "Reads SSTables without opening a node. " SSTABLE_HELP
+                     " SSTables are immutable, so the directory may belong to a running node.",
+      .examples = "ringlet sstable verify ringlet-data"},
+     cli_sstable},
+    {{.name = "sstable dump",
+      .arguments = "PATH",
+      .summary = "Print the contents of SSTables as JSON",
+      .description = "Prints every partition, row and tombstone as JSON, one object per line, like "
+                     "Cassandra's sstabledump. " SSTABLE_HELP,
+      .examples = "ringlet sstable dump ringlet-data"},
+     cli_sstable},
+    {{.name = "sstable metadata",
+      .arguments = "PATH",
+      .summary = "Print the statistics of SSTables",
+      .description =
+          "Prints the bounds, counts, timestamps, host and repair state of each SSTable, like "
+          "Cassandra's sstablemetadata. " SSTABLE_HELP,
+      .examples = "ringlet --json sstable metadata ringlet-data"},
+     cli_sstable},
+    {{.name = "sstable verify",
+      .arguments = "PATH",
+      .summary = "Check SSTables for corruption",
+      .description =
+          "Reads every byte of each SSTable and checks the checksums, the order of the rows "
+          "and the statistics, like Cassandra's sstableverify. " SSTABLE_HELP,
+      .examples = "ringlet sstable verify ringlet-data"},
+     cli_sstable},
+};
+
+static bool is_own_command(const char *name)
+{
+    for (size_t i = 0; i < BASE_COUNT(own_commands); i++)
+        if (strcmp(own_commands[i].help.name, name) == 0)
+            return true;
+    return false;
+}
+
+static struct cli_command make_nodetool_command(const struct node_command_help *help)
+{
+    return (struct cli_command){help->name, help->arguments, help, cli_nodetool};
+}
+
+size_t cli_commands(struct cli_command out[CLI_COMMANDS_MAX])
+{
+    const struct node_command_help *help;
+    size_t n = 0;
+    for (; n < BASE_COUNT(own_commands); n++) {
+        help = &own_commands[n].help;
+        out[n] = (struct cli_command){help->name, help->arguments, help, own_commands[n].run};
+    }
+    for (size_t i = 0; (help = node_admin_command(i)) != NULL; i++) {
+        BASE_ASSERT(n < CLI_COMMANDS_MAX);
+        if (!is_own_command(help->name)) /* own commands, such as "version", take precedence */
+            out[n++] = make_nodetool_command(help);
+    }
+    return n;
+}
+
+const char *cli_subcommand_name(const struct cli_command *command, const char *parent)
+{
+    size_t len = strlen(parent);
+    return strncmp(command->name, parent, len) == 0 && command->name[len] == ' '
+               ? command->name + len + 1
+               : NULL;
+}
+
+bool cli_find_command(const char *parent, const char *name, struct cli_command *out)
+{
+    struct cli_command all[CLI_COMMANDS_MAX];
+    for (size_t i = 0, n = cli_commands(all); i < n; i++) {
+        const char *word = parent ? cli_subcommand_name(&all[i], parent) : all[i].name;
+        if (word && !strchr(word, ' ') && strcmp(word, name) == 0) {
+            *out = all[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+bool cli_find_nodetool_command(const char *name, struct cli_command *out)
+{
+    const struct node_command_help *help;
+    for (size_t i = 0; (help = node_admin_command(i)) != NULL; i++) {
+        if (strcmp(help->name, name) == 0) {
+            *out = make_nodetool_command(help);
+            return true;
+        }
+    }
+    return false;
+}
