@@ -22,8 +22,9 @@ CLEANFILES =
 MOSTLYCLEANFILES =
 DISTCLEANFILES =
 dist_man1_MANS =
-# runtests runs these in addition to `make check`, which must stay under five minutes.
+# `./runtests` runs slow_tests in addition to those of `make check`, and `./runtests extended` runs extended_tests.
 slow_tests =
+extended_tests =
 sanitized_tests_more =
 threaded_tests_more =
 SUFFIXES =
@@ -60,13 +61,11 @@ if SLOW_TESTS
 TESTS += $(slow_tests)
 endif
 
-# runtests repeats these under the sanitizers: threaded tests under TSan, all unit tests under ASan and UBSan.
+# `./runtests` runs the scripts that start real processes beside the other tests.
+process_tests = $(filter tests/proc/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
+unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
+# `./runtests extended` repeats all unit tests under ASan and UBSan, and the threaded ones under TSan.
 sanitized_tests = $(filter-out $(dist_check_SCRIPTS),$(filter tests/unit/% tests/fuzz/%,$(TESTS))) $(sanitized_tests_more)
 threaded_tests = $(threaded_tests_more)
-print-sanitized-tests:
-	@echo $(sanitized_tests)
-print-slow-tests:
-	@echo $(slow_tests)
-print-threaded-tests:
-	@echo $(threaded_tests)
-.PHONY: print-sanitized-tests print-slow-tests print-threaded-tests
+print-TESTS print-unit_tests print-process_tests print-extended_tests print-sanitized_tests print-threaded_tests:
+	@echo $($(@:print-%=%))

@@ -22,7 +22,7 @@ install() {
     say "installing:$missing"
     as_root=""
     if [ "$(id -u)" != 0 ]; then
-        command -v sudo >/dev/null || { say "these packages are missing and there is no sudo: apt-get install$missing"; return 1; }
+        command -v sudo >/dev/null || { say "sudo is not available; install the missing packages as root: apt-get install$missing"; return 1; }
         as_root=sudo
     fi
     $as_root apt-get update -q >/dev/null
@@ -40,5 +40,5 @@ build() {
     if [ ! -f "$dir/Makefile" ]; then
         (cd "$dir" && ../configure "$@") >"$log" 2>&1 || { tail -20 "$log" >&2; return 1; }
     fi
-    make -C "$dir" -j"$(nproc)" >"$log" 2>&1 || { grep -n -m20 -E 'error|Error|undefined|warning:' "$log" >&2; say "the whole story: $log"; return 1; }
+    make -C "$dir" -j"$(nproc)" >"$log" 2>&1 || { grep -n -m20 -E 'error|Error|undefined|warning:' "$log" >&2; say "the build failed; see $log"; return 1; }
 }

@@ -1,9 +1,15 @@
-/* Scales the default workload of randomized tests. RINGLET_TEST_SCALE=sanitized reduces it to an
- * eighth; runtests sets this under sanitizers, which run 5 to 15 times slower. Amounts given on the
- * command line are not scaled. */
+/* Seeds and workload sizes of randomized tests. Every test has a fixed default seed, so runs are
+ * reproducible. These environment variables change the defaults, and command-line options override
+ * them:
+ *
+ *   RINGLET_TEST_SEED=N           uses seed N, or consecutive seeds that start at N
+ *   RINGLET_TEST_ROUNDS=N         runs N rounds or seeds
+ *   RINGLET_TEST_SCALE=sanitized  reduces the workload to an eighth; runtests sets this under
+ *                                 sanitizers, which run 5 to 15 times slower */
 #ifndef TESTS_SCALE_H
 #define TESTS_SCALE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +30,25 @@ static inline uint64_t scale_rounds(uint64_t n)
 static inline uint64_t scale_stride(uint64_t n)
 {
     return n * scale_divisor();
+}
+
+/* Returns RINGLET_TEST_SEED if it is set, otherwise `fixed`. */
+static inline uint64_t test_seed(uint64_t fixed)
+{
+    const char *text = getenv("RINGLET_TEST_SEED");
+    return text ? strtoull(text, NULL, 0) : fixed;
+}
+/* Returns RINGLET_TEST_ROUNDS if it is set, otherwise scale_rounds(n). */
+static inline uint64_t test_rounds(uint64_t n)
+{
+    const char *text = getenv("RINGLET_TEST_ROUNDS");
+    return text ? strtoull(text, NULL, 0) : scale_rounds(n);
+}
+/* Returns whether `seed` is among the test_rounds(count) seeds that start at test_seed(1). This is
+ * the condition of a loop that starts with `seed = test_seed(1)`. */
+static inline bool test_has_seed(uint64_t seed, uint64_t count)
+{
+    return seed - test_seed(1) < test_rounds(count);
 }
 
 #endif

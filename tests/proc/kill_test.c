@@ -40,7 +40,7 @@ struct place {
 };
 
 static char dir[512];
-static uint64_t seed = 1;
+static uint64_t seed;
 
 _Noreturn static void fail(const char *what, const struct base_err *err)
 {
@@ -267,7 +267,8 @@ int main(int argc, char **argv)
         {"dir", required_argument, NULL, 'd'},
         {NULL, 0, NULL, 0},
     };
-    uint64_t rounds = scale_rounds(24), seqs[THREADS] = {0}, total = 0;
+    uint64_t rounds = test_rounds(24), seqs[THREADS] = {0}, total = 0;
+    seed = test_seed(1);
     const char *tmp = getenv("TMPDIR");
     snprintf(dir, sizeof dir, "%s/ringlet-kill-XXXXXX", tmp ? tmp : "/tmp");
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {

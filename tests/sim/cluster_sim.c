@@ -873,7 +873,7 @@ static int run_default(struct settings *s)
     s->scene = asked_scene = SCENE_DRAWN;
     for (uint64_t seed = 1; seed <= 5; seed++)
         run_twice(s, seed);
-    return run_seeds(s, 6, scale_rounds(100));
+    return run_seeds(s, test_seed(6), test_rounds(100));
 }
 
 static enum cluster_canary canary_named(const char *name)

@@ -214,7 +214,7 @@ int main(int argc, char **argv)
         {"stride", required_argument, NULL, 'k'},
         {NULL, 0, NULL, 0},
     };
-    uint64_t seed = 1, stride = scale_stride(61);
+    uint64_t seed = test_seed(1), stride = scale_stride(61);
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (c) {
         case 's':

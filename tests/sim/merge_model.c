@@ -346,7 +346,7 @@ static const uint64_t regressions[] = {132};
 
 int main(int argc, char **argv)
 {
-    struct world_args a = {.seed = 1, .ops = 3000, .runs = scale_rounds(20)};
+    struct world_args a = {.seed = test_seed(1), .ops = 3000, .runs = test_rounds(20)};
     if (!world_args_get(argc, argv, &a) || a.trace)
         return 2;
     for (size_t i = 0; i < BASE_COUNT(regressions) && !a.chosen && !a.canary; i++)

@@ -29,7 +29,7 @@
 
 #define WRITING (SIM_FS_CREATE | SIM_FS_WRITE | SIM_FS_PREALLOCATE | SIM_FS_TRUNCATE)
 
-static uint64_t first_seed = 1, seed_count = 2, stride = 5, first_k = 0;
+static uint64_t first_seed, seed_count = 2, stride = 5, first_k = 0;
 static FILE *trace_out;
 
 /* Small sizes, so that a short workload switches memtables, segments and compactions. */
@@ -416,6 +416,7 @@ int main(int argc, char **argv)
         {"stride", required_argument, NULL, 'k'}, {"k", required_argument, NULL, 'f'},
         {"trace", required_argument, NULL, 't'},  {NULL, 0, NULL, 0},
     };
+    first_seed = test_seed(1);
     stride = scale_stride(stride);
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (c) {

@@ -427,7 +427,7 @@ static const struct {
 
 int main(int argc, char **argv)
 {
-    struct world_args a = {.seed = 1, .ops = 4000, .runs = scale_rounds(24)};
+    struct world_args a = {.seed = test_seed(1), .ops = 4000, .runs = test_rounds(24)};
     if (!world_args_get(argc, argv, &a))
         return 2;
     for (size_t i = 0; i < BASE_COUNT(regressions) && !a.chosen && !a.canary; i++)

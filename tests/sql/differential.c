@@ -17,6 +17,7 @@
  *
  * The seed is printed first, and reproduces the run. */
 #include "tests/sql/differential.h"
+#include "tests/lib/scale.h"
 
 #include <errno.h>
 #include <stdbool.h>
@@ -394,12 +395,8 @@ static void one_round(struct test *t, unsigned long steps)
 int main(int argc, char **argv)
 {
     static struct test t;
-    const char *scale = getenv("RINGLET_TEST_SCALE");
-    unsigned long steps = scale && strcmp(scale, "sanitized") == 0 ? 6000 : 40000;
-    t.seed = (uint64_t)time(NULL) ^ ((uint64_t)getpid() << 32);
-    const char *env = getenv("RINGLET_SEED");
-    if (env)
-        t.seed = strtoull(env, NULL, 0);
+    unsigned long steps = test_rounds(40000);
+    t.seed = test_seed(1);
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--seed") == 0 && i + 1 < argc)
             t.seed = strtoull(argv[++i], NULL, 0);

@@ -113,7 +113,7 @@ tests_unit_replication_metadata_quorum_recovery_sim_LDADD = $(CLUSTER_LIBS) $(CH
 
 check_PROGRAMS += tests/unit/replication/metadata/metadata_sim
 TESTS += tests/unit/replication/metadata/metadata_canary.sh
-slow_tests += tests/unit/replication/metadata/metadata_sim
+extended_tests += tests/unit/replication/metadata/metadata_sim
 sanitized_tests_more += tests/unit/replication/metadata/metadata_sim
 EXTRA_DIST += tests/unit/replication/metadata/metadata_canary.sh
 tests_unit_replication_metadata_metadata_sim_SOURCES = tests/unit/replication/metadata/metadata_sim.c tests/unit/replication/metadata/log_lib.c \

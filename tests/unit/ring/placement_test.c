@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "ring/members.h"
+#include "tests/lib/scale.h"
 
 static struct ring_state *state;
 static struct base_err err;
@@ -317,7 +318,7 @@ static void check_cover(const struct ring_placement *p, struct rng *rng)
 
 START_TEST(random_clusters)
 {
-    for (uint64_t seed = 1; seed <= 300; seed++) {
+    for (uint64_t seed = test_seed(1); test_has_seed(seed, 300); seed++) {
         struct rng rng = rng_seeded(seed);
         struct ring_placement *p;
         char factors[3][8];

@@ -9,6 +9,7 @@
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/base/page/read_lib.h"
 
 #define STORES_MAX 4
@@ -95,7 +96,7 @@ static struct base_page_limits limits_random(struct rng *rng)
 
 START_TEST(equal_content_is_equal_bytes)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 11);
+    struct rng rng = rng_seeded(test_seed(1) ^ 11);
     struct base_buf a, b;
     base_buf_init(&a, 1 << 20);
     base_buf_init(&b, 1 << 20);
@@ -222,7 +223,7 @@ static void check_paging(struct world *w, const struct base_page_limits *limits,
 
 START_TEST(pages_together_are_the_whole)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 12);
+    struct rng rng = rng_seeded(test_seed(1) ^ 12);
     for (unsigned round = 0; round < test_rounds(1500); round++) {
         struct world w;
         world_init(&rng, &w);
@@ -243,7 +244,7 @@ END_TEST
 /* A full page, read only up to the end position of a shorter page, equals the shorter page. */
 START_TEST(source_stops_at_given_end)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 13);
+    struct rng rng = rng_seeded(test_seed(1) ^ 13);
     struct base_buf whole, piece, again;
     base_buf_init(&whole, 1 << 20);
     base_buf_init(&piece, 1 << 20);
@@ -277,7 +278,7 @@ END_TEST
 
 START_TEST(every_truncation_is_refused)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 14);
+    struct rng rng = rng_seeded(test_seed(1) ^ 14);
     struct base_buf page;
     base_buf_init(&page, 1 << 20);
     for (unsigned round = 0; round < test_rounds(200); round++) {

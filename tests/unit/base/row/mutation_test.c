@@ -8,6 +8,7 @@
 #include "base/row/merge.h"
 #include "base/type/key.h"
 #include "tests/lib/ck.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/base/row/row_lib.h"
 
 static const struct base_uuid table_id = {{1, 2, 3}};
@@ -213,7 +214,7 @@ END_TEST
  * checks. */
 START_TEST(damage_is_survived)
 {
-    struct rng rng = rng_seeded(test_seed());
+    struct rng rng = rng_seeded(test_seed(1));
     struct base_buf out;
     base_buf_init(&out, 10000);
     put_example(&out);

@@ -1,27 +1,10 @@
 /* Row helpers for tests. See row_lib.h. */
 #include "tests/unit/base/row/row_lib.h"
-#include "tests/lib/scale.h"
 
 #include <check.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "base/row/row.h"
-
-uint64_t test_seed(void)
-{
-    const char *env = getenv("RINGLET_TEST_SEED");
-    uint64_t seed = env ? (uint64_t)strtoull(env, NULL, 0) : (uint64_t)getpid();
-    printf("RINGLET_TEST_SEED=%llu\n", (unsigned long long)seed);
-    fflush(stdout);
-    return seed;
-}
-
-unsigned test_rounds(unsigned otherwise)
-{
-    const char *env = getenv("RINGLET_TEST_ROUNDS");
-    return env ? (unsigned)strtoul(env, NULL, 0) : (unsigned)scale_rounds(otherwise);
-}
 
 struct base_deletion deletion_random(struct rng *rng, uint32_t none_percent)
 {

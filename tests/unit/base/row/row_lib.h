@@ -20,12 +20,6 @@ static inline uint32_t below(struct rng *rng, uint32_t n) /* 0 … n-1; n > 0 */
     return (uint32_t)rng_below(rng, n);
 }
 
-/* Prints and returns the seed: RINGLET_TEST_SEED if set, otherwise the process id. It is constant
- * within a process. */
-uint64_t test_seed(void);
-/* Returns RINGLET_TEST_ROUNDS if set, otherwise the default scaled by scale_rounds(). */
-unsigned test_rounds(unsigned otherwise);
-
 /* Appends a random row. Its timestamps are small, so ties and shadowing are frequent. */
 void row_random(struct rng *rng, struct base_buf *out);
 /* Appends a random row as an INSERT writes it, with one timestamp and only live values. */

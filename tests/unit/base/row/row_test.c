@@ -11,6 +11,7 @@
 #include "base/row/multicell.h"
 #include "base/row/row.h"
 #include "base/schema/schema.h"
+#include "tests/lib/scale.h"
 
 /* Codec. */
 
@@ -375,7 +376,7 @@ static void counter_random(struct rng *rng, struct base_buf *out)
 
 START_TEST(counter_laws_hold)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 3);
+    struct rng rng = rng_seeded(test_seed(1) ^ 3);
     struct base_buf rows[3], left[2], right[2];
     struct base_buf *all[] = {&rows[0], &rows[1],  &rows[2], &left[0],
                               &left[1], &right[0], &right[1]};
@@ -453,7 +454,7 @@ static void merge_explain(const struct base_slice *rows, size_t n, struct base_d
 
 START_TEST(merge_laws_hold)
 {
-    uint64_t seed = test_seed();
+    uint64_t seed = test_seed(1);
     struct rng rng = rng_seeded(seed);
     struct base_buf rows[24], expected, got;
     for (size_t i = 0; i < BASE_COUNT(rows); i++)
@@ -613,7 +614,7 @@ END_TEST
 /* Purging a merged row does not change the result of a later read. */
 START_TEST(purge_laws_hold)
 {
-    uint64_t seed = test_seed();
+    uint64_t seed = test_seed(1);
     struct rng rng = rng_seeded(seed ^ 77);
     struct base_buf in, merged, kept, later, direct;
     struct base_buf *all[] = {&in, &merged, &kept, &later, &direct};
@@ -681,7 +682,7 @@ END_TEST
  * base_row_check() accepts can be merged. */
 START_TEST(damage_is_survived)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 99);
+    struct rng rng = rng_seeded(test_seed(1) ^ 99);
     struct base_buf in, out;
     base_buf_init(&in, 1 << 20);
     base_buf_init(&out, 1 << 20);

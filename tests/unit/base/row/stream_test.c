@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/row/merge.h"
 #include "base/type/key.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/base/row/row_lib.h"
 
 #define KEYS 6 /* clustering values a .. f */
@@ -512,7 +513,7 @@ static struct expected expected;
 
 START_TEST(merge_equals_the_model)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 5);
+    struct rng rng = rng_seeded(test_seed(1) ^ 5);
     struct model_source sources[SOURCES_MAX];
     struct base_source *list[SOURCES_MAX], *merge = NULL;
     world_init(&world, &expected);
@@ -546,7 +547,7 @@ END_TEST
 
 START_TEST(an_error_ends_the_stream)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 6);
+    struct rng rng = rng_seeded(test_seed(1) ^ 6);
     world_init(&world, &expected);
     unsigned failed = 0;
     for (unsigned round = 0; round < test_rounds(500); round++) {
@@ -657,7 +658,7 @@ END_TEST
 
 START_TEST(markers_equal_brute_force)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 7);
+    struct rng rng = rng_seeded(test_seed(1) ^ 7);
     struct base_arena arena;
     base_arena_init(&arena);
     for (unsigned round = 0; round < test_rounds(20000); round++) {

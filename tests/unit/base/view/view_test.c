@@ -316,7 +316,7 @@ START_TEST(views_equal_their_table)
     vl.table = table("t");
     vl.partitions = 2;
     ck_assert_uint_eq(vl.table->view_count, 3);
-    for (uint64_t seed = 1; seed <= scale_rounds(4000); seed++)
+    for (uint64_t seed = test_seed(1); test_has_seed(seed, 4000); seed++)
         run_seed(seed);
     ck_assert_uint_gt(rows_compared, scale_rounds(4000));
 }

@@ -8,6 +8,7 @@
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
 #include "tests/lib/rng.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/cql/parse/script.h"
 
 enum { ROWS_MAX = 4096, CELLS_MAX = 4 };
@@ -575,7 +576,7 @@ static void expect_same_keyspace(const struct base_keyspace *a, const struct bas
 
 START_TEST(random_schemas_round_trip)
 {
-    for (uint64_t seed = 1; seed <= 60; seed++) {
+    for (uint64_t seed = test_seed(1); test_has_seed(seed, 60); seed++) {
         struct rng rng = rng_seeded(seed);
         char text[4096], type[1024];
         lab();

@@ -166,7 +166,7 @@ static void check_same(struct base_buf *expected, struct base_buf *got, const ch
 
 START_TEST(readers_see_no_difference)
 {
-    for (uint64_t seed = 1; seed <= scale_rounds(4); seed++) {
+    for (uint64_t seed = test_seed(1); test_has_seed(seed, 4); seed++) {
         struct world w;
         world_init(&w, seed * 10 + (uint64_t)_i);
         struct lsmi_compaction_config config = config_of(&w);

@@ -1,9 +1,6 @@
 /* Tests the memtable. Rows at B+tree node boundaries must not be lost, a reader must not see part
  * of a mutation or writes after its snapshot, and a rollback to a savepoint must undo every later
- * write.
- *
- * Set the environment variables MEMTABLE_SEED and MEMTABLE_ROUNDS to run more random histories than
- * `make check` does. */
+ * write. */
 #include <math.h>
 #include <stdio.h>
 
@@ -14,12 +11,6 @@
 #include "lsm/memtable/memtable.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
-
-static uint64_t setting(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text ? strtoull(text, NULL, 0) : otherwise;
-}
 
 /* The B+tree. */
 
@@ -96,7 +87,7 @@ static void btree_round(struct rng *rng, size_t n, int order, size_t shared)
 
 START_TEST(test_btree)
 {
-    struct rng rng = rng_seeded(setting("MEMTABLE_SEED", 1));
+    struct rng rng = rng_seeded(test_seed(1));
     static const size_t sizes[] = {0, 1, 2, 3, 4, 5, 8, 9, 63, 64, 65, 129, 1000, 20000};
     for (size_t i = 0; i < BASE_COUNT(sizes); i++)
         for (int order = 0; order < 3; order++)
@@ -267,8 +258,8 @@ static void model_round(struct rng *rng, unsigned shards)
 
 START_TEST(test_model)
 {
-    struct rng rng = rng_seeded(setting("MEMTABLE_SEED", 2));
-    for (uint64_t i = 0; i < setting("MEMTABLE_ROUNDS", scale_rounds(150)); i++)
+    struct rng rng = rng_seeded(test_seed(2));
+    for (uint64_t i = 0; i < test_rounds(150); i++)
         model_round(&rng, i % 2 ? 1 : LSMI_SHARDS_MAX);
 }
 END_TEST
@@ -321,7 +312,7 @@ static struct base_buf dump_all(struct lsm_overlay *overlay, bool reversed)
 
 START_TEST(test_rollback)
 {
-    struct rng rng = rng_seeded(setting("MEMTABLE_SEED", 3));
+    struct rng rng = rng_seeded(test_seed(3));
     struct base_err err;
     struct lsm_overlay *overlay = lsm_overlay_new();
     enum { DEPTH = 8 };

@@ -3,7 +3,7 @@
  * corrupt blocks.
  *
  * Random token ranges of random tables are transferred in pieces of random sizes. The result must
- * match the model and pass verification. Set RUNS_ROUNDS and SST_SEED to run more cases. */
+ * match the model and pass verification. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -201,11 +201,8 @@ static const struct model_shape shapes[] = {
 
 START_TEST(transferred_tables_match_the_model)
 {
-    const char *text = getenv("SST_SEED"), *more = getenv("RUNS_ROUNDS");
-    uint64_t seed = text ? strtoull(text, NULL, 0) : 1,
-             rounds = more ? strtoull(more, NULL, 0) : scale_rounds(30);
-    for (uint64_t i = 0; i < rounds; i++)
-        round_trip(seed + i, &shapes[_i], false);
+    for (uint64_t seed = test_seed(1); test_has_seed(seed, 30); seed++)
+        round_trip(seed, &shapes[_i], false);
 }
 END_TEST
 

@@ -1,9 +1,6 @@
 /* Tests SSTable writing and reading against a model. Rows must not be altered, lost or duplicated
  * at block boundaries, under range deletions or in reverse order. A flipped bit on disk must never
- * be returned as data.
- *
- * Set the environment variables SST_SEED and SST_ROUNDS to run more random histories than `make
- * check` does. */
+ * be returned as data. */
 #include <math.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -21,12 +18,6 @@
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
 static const char path[] = "t.sst";
-
-static uint64_t setting(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text ? strtoull(text, NULL, 0) : otherwise;
-}
 
 static struct lsm_sstable *open_sst(struct sim_fs *fs, struct lsmi_cache *cache)
 {
@@ -136,8 +127,7 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, int compr
 
 START_TEST(random_tables_read_back)
 {
-    uint64_t rounds = setting("SST_ROUNDS", scale_rounds(6)),
-             seed = setting("SST_SEED", 1) + (uint64_t)_i * 1000;
+    uint64_t rounds = test_rounds(6), seed = test_seed(1) + (uint64_t)_i * 1000;
     static const struct model_shape shapes[] = {
         {.partitions = 300,
          .items_max = 1,

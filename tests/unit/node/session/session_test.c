@@ -13,6 +13,7 @@
 #include "base/schema/schema.h"
 #include "catalog/catalog.h"
 #include "node/client.h"
+#include "tests/lib/scale.h"
 
 /* Schema. */
 
@@ -338,10 +339,7 @@ static void run_model(unsigned seed, int steps)
 
 START_TEST(savepoints_follow_the_model)
 {
-    unsigned seed = 1;
-    const char *given = getenv("RINGLET_SEED");
-    if (given)
-        seed = (unsigned)strtoul(given, NULL, 10);
+    unsigned seed = (unsigned)test_seed(1);
     for (unsigned i = 0; i < 6; i++) {
         run_model(seed + i, 1500);
         fixture_cql("TRUNCATE lab.readings");

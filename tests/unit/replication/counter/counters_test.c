@@ -1,7 +1,7 @@
 /* Tests counter updates with scripted cases and seeded fault injection. A counter must include
  * every acknowledged update, and otherwise only updates whose outcome is unknown. Guards against
  * increments lost or duplicated by a crash that loses the tail of the commit log, a duplicated
- * message or a bootstrap. Set COUNTER_SEEDS=FROM-TO to run other seeds. */
+ * message or a bootstrap. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +10,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/rng.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/replication/write/storm.h"
 
 static void begin(struct wt_write *t, size_t node, int k, int64_t n, int consistency)
@@ -345,7 +346,7 @@ static unsigned run_seed(uint64_t seed)
                    seed, k, total, b->least, b->greatest);
     }
     ck_assert_msg(known > 0, "seed %" PRIu64 ": nothing was counted", seed);
-    if (getenv("COUNTER_SEEDS") && fflush(stdout) == 0)
+    if (getenv("RINGLET_TEST_SEED") && fflush(stdout) == 0)
         printf("seed %" PRIu64 ": %u known, %u unknown\n", seed, known, unknown);
     wt_end();
     return wrong;
@@ -355,7 +356,7 @@ START_TEST(totals_stay_within_bounds)
 {
     uint64_t seed, upto;
     unsigned wrong = 0;
-    for (wt_storm_seeds("COUNTER_SEEDS", _i, 5, &seed, &upto); seed <= upto; seed++)
+    for (wt_storm_seeds(_i, 5, &seed, &upto); seed <= upto; seed++)
         wrong += run_seed(seed);
     ck_assert_uint_eq(wrong, 0);
 }

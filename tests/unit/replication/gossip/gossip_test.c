@@ -7,6 +7,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
+#include "tests/lib/scale.h"
 #include "tests/sim/cluster_world.h"
 
 static struct cluster_world w;
@@ -23,8 +24,7 @@ static void begin_of(unsigned nodes, unsigned seeds, bool formed, bool start)
     struct cluster_options o;
     struct base_err err;
     cluster_options_init(&o);
-    const char *seed = getenv("GOSSIP_TEST_SEED"); /* for manual runs; any seed must pass */
-    o.seed = seed ? strtoull(seed, NULL, 10) : 1;
+    o.seed = test_seed(1);
     o.nodes = nodes;
     o.seeds = seeds;
     o.stores = false;

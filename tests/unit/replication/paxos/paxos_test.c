@@ -1,7 +1,7 @@
 /* Tests lightweight transactions (LWT) on Paxos with scripted cases, races and seeded fault
  * injection. In the seeded runs, the history of compare-and-set operations on registers must be
  * linearizable. Each value is written once, so each register's history is a chain and the check is
- * exact. Set PAXOS_SEEDS=FROM-TO to run other seeds. */
+ * exact. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +15,7 @@
 #include "ring/members.h"
 #include "tests/lib/registers.h"
 #include "tests/lib/rng.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/replication/write/storm.h"
 
 static struct base_slice ckey_of(int c)
@@ -195,7 +196,7 @@ START_TEST(racing_inserts_have_one_winner)
         wt_write_fini(&t[i]);
     }
     ck_assert_uint_eq(applied, 1);
-    if (getenv("PAXOS_SEEDS"))
+    if (getenv("RINGLET_TEST_SEED"))
         printf("race %d: %" PRIu64 " ms, %" PRIu64 " PREPAREs, %" PRIu64 " ACCEPTs\n", _i,
                (w.now_ns - began) / CLUSTER_MS, w.net.by_verb[REPL_VERB_PAXOS_PREPARE],
                w.net.by_verb[REPL_VERB_PAXOS_ACCEPT]);
@@ -479,7 +480,7 @@ static void run_seed(uint64_t seed)
                                       wt_look((size_t)k % 3, k, BASE_CL_SERIAL), text),
                       "seed %" PRIu64 ": %s", seed, text);
     ck_assert_msg(h.applied > 0, "seed %" PRIu64 ": nothing was written", seed);
-    if (getenv("PAXOS_SEEDS") && fflush(stdout) == 0)
+    if (getenv("RINGLET_TEST_SEED") && fflush(stdout) == 0)
         printf("seed %" PRIu64 ": %zu events, %u written, %u unknown\n", seed, h.registers.count,
                h.applied, h.unknown);
     registers_fini(&h.registers);
@@ -489,7 +490,7 @@ static void run_seed(uint64_t seed)
 START_TEST(linearizable)
 {
     uint64_t seed, upto;
-    for (wt_storm_seeds("PAXOS_SEEDS", _i, 4, &seed, &upto); seed <= upto; seed++)
+    for (wt_storm_seeds(_i, 4, &seed, &upto); seed <= upto; seed++)
         run_seed(seed);
 }
 END_TEST

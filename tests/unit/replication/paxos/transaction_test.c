@@ -1,6 +1,6 @@
 /* Tests multi-partition transactions with scripted cases and seeded fault injection, using
  * transfers between bank accounts. Guards against partial or duplicated transactions, write skew,
- * and reads of a total that never existed. Set TRANSACTION_SEEDS=FROM-TO to run other seeds.
+ * and reads of a total that never existed.
  *
  * The model is tests/lib/bank.h. Account k is row 1 of partition k. */
 #include <inttypes.h>
@@ -16,6 +16,7 @@
 #include "replication/replication.h"
 #include "tests/lib/bank.h"
 #include "tests/lib/rng.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/replication/write/storm.h"
 
 enum { ACCOUNTS = BANK_ACCOUNTS, CLIENTS = 6 };
@@ -341,7 +342,7 @@ static void run_seed(uint64_t seed)
     ck_assert_msg(run(&audit, 0, seed) == BASE_OK, "seed %" PRIu64 ": %s", seed,
                   audit.transaction.outcome.err.text);
     ck_assert_msg(bank.applied > 0, "seed %" PRIu64 ": nothing was written", seed);
-    if (getenv("TRANSACTION_SEEDS") && fflush(stdout) == 0)
+    if (getenv("RINGLET_TEST_SEED") && fflush(stdout) == 0)
         printf("seed %" PRIu64 ": %" PRIu64 " written, %" PRIu64 " unknown\n", seed, bank.applied,
                bank.undecided);
     wt_end();
@@ -350,7 +351,7 @@ static void run_seed(uint64_t seed)
 START_TEST(money_moves)
 {
     uint64_t seed, upto;
-    for (wt_storm_seeds("TRANSACTION_SEEDS", _i, 4, &seed, &upto); seed <= upto; seed++)
+    for (wt_storm_seeds(_i, 4, &seed, &upto); seed <= upto; seed++)
         run_seed(seed);
 }
 END_TEST

@@ -57,7 +57,7 @@ static void random_command(struct rng *rng, struct base_read *cmd, struct base_r
 
 START_TEST(a_quorum_reads_what_a_quorum_has)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 21);
+    struct rng rng = rng_seeded(test_seed(1) ^ 21);
     struct base_buf text;
     base_buf_init(&text, 1 << 20);
     unsigned mismatches = 0, pages = 0;
@@ -175,7 +175,7 @@ static void check_reads_by_index(uint64_t seed, unsigned rounds)
 
 START_TEST(a_quorum_reads_by_index_what_a_quorum_has)
 {
-    check_reads_by_index(test_seed(), test_rounds(600));
+    check_reads_by_index(test_seed(1), (unsigned)test_rounds(600));
 }
 END_TEST
 
@@ -255,7 +255,7 @@ static void print_page(const struct base_buf *page, bool reversed)
 /* A read at ALL leaves all replicas with the same content of what it read. */
 START_TEST(a_repair_makes_replicas_equal)
 {
-    struct rng rng = rng_seeded(test_seed() ^ 22);
+    struct rng rng = rng_seeded(test_seed(1) ^ 22);
     struct base_buf text;
     base_buf_init(&text, 1 << 20);
     for (unsigned round = 0; round < test_rounds(400); round++) {

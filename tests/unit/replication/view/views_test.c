@@ -331,7 +331,7 @@ static void write_many(bool faults)
 
 START_TEST(views_follow_base_table)
 {
-    for (seed = 1; seed <= scale_rounds(20); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 20); seed++) {
         begin(BASE_COUNT(views), false);
         write_many(false);
         settle();
@@ -346,7 +346,7 @@ END_TEST
 START_TEST(views_are_updated_synchronously)
 {
     copies = NODES;
-    for (seed = 1; seed <= scale_rounds(5); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 5); seed++) {
         begin(BASE_COUNT(views), false);
         for (size_t i = 0; i < 20; i++) {
             size_t one = 1;
@@ -369,7 +369,7 @@ END_TEST
 
 START_TEST(with_faults)
 {
-    for (seed = 1; seed <= scale_rounds(100); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 100); seed++) {
         begin(BASE_COUNT(views), true);
         write_many(true);
         settle();
@@ -386,7 +386,7 @@ START_TEST(views_are_repaired)
 {
     copies = NODES;
     without_hints = vl.no_ttl = true;
-    for (seed = 1; seed <= scale_rounds(10); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 10); seed++) {
         begin(BASE_COUNT(views), false);
         write_many(false);
         settle();
@@ -408,7 +408,7 @@ END_TEST
 /* Builds views over existing rows while rows change and nodes crash. */
 START_TEST(views_are_built_during_writes)
 {
-    for (seed = 1; seed <= scale_rounds(60); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 60); seed++) {
         begin(0, true);
         write_many(true);
         w.quiet_net = false;
@@ -450,7 +450,7 @@ static void lose_base_rows(void)
 START_TEST(repair_deletes_superseded_rows)
 {
     without_hints = vl.no_ttl = true;
-    for (seed = 1; seed <= scale_rounds(10); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 10); seed++) {
         copies = NODES + seed % 2; /* the factor may exceed the number of members */
         begin(0, false);
         write_many(false);
@@ -479,7 +479,7 @@ START_TEST(full_repair_deletes_lost_rows)
 {
     copies = NODES;
     without_hints = true;
-    for (seed = 1; seed <= scale_rounds(10); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 10); seed++) {
         begin(BASE_COUNT(views), false);
         vl.no_ttl = seed % 2;
         vl.partitions = 20;
@@ -555,7 +555,7 @@ START_TEST(streamed_rows_update_views)
 {
     copies = 1;
     last_node_joins = vl.no_ttl = true;
-    for (seed = 1; seed <= scale_rounds(5); seed++) {
+    for (seed = test_seed(1); test_has_seed(seed, 5); seed++) {
         begin(BASE_COUNT(views), false);
         vl.partitions = 8;
         write_many(false);

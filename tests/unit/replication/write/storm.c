@@ -7,13 +7,11 @@
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 
-void wt_storm_seeds(const char *variable, int round, unsigned count, uint64_t *from, uint64_t *upto)
+void wt_storm_seeds(int round, unsigned count, uint64_t *from, uint64_t *upto)
 {
-    const char *seeds = getenv(variable);
-    *from = (uint64_t)round * 10 + 1;
-    *upto = *from + scale_rounds(count) - 1;
-    if (seeds && (round > 0 || sscanf(seeds, "%" SCNu64 "-%" SCNu64, from, upto) != 2))
-        *upto = 0;
+    const uint64_t seeds = test_rounds(count);
+    *from = test_seed(1) + (uint64_t)round * (seeds > 10 ? seeds : 10);
+    *upto = *from + seeds - 1;
 }
 
 void wt_storm_tune(struct cluster_options *o, uint64_t seed)

@@ -13,11 +13,9 @@ struct wt_storm {
     uint64_t power_every_ns; /* minimum time between power cuts; UINT64_MAX for none */
     uint64_t until_ns, next_ns, power_ns;
 };
-/* Sets `*from` and `*upto` to the `count` seeds of iteration `round` of a loop test. If the
- * environment variable `variable` is set to FROM-TO, the first iteration gets those seeds and the
- * others get none (`*from` > `*upto`). */
-void wt_storm_seeds(const char *variable, int round, unsigned count, uint64_t *from,
-                    uint64_t *upto);
+/* Sets `*from` and `*upto` (inclusive) to the seeds of iteration `round` of a loop test. There are
+ * `count` of them unless tests/lib/scale.h overrides it. Iterations do not share seeds. */
+void wt_storm_seeds(int round, unsigned count, uint64_t *from, uint64_t *upto);
 /* Derives network faults, clock skew and a late-joining node from `seed`, and sets all request
  * timeouts to one second. */
 void wt_storm_tune(struct cluster_options *o, uint64_t seed);
