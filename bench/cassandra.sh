@@ -1,17 +1,23 @@
 #!/bin/bash
-# Apache Cassandra 5 on this machine, beside us: its jars from Maven Central, a one-node cluster on loopback.
-#   bench/cassandra.sh start            fetch what is missing, start it, wait until it takes clients
-#   bench/cassandra.sh stop             end it; clear: its data too. pid: its process
-#   bench/cassandra.sh compare [N]      `ringlet stress` with N (300000) operations a run, first on it, then on a node of ours, each
-#                                       alone on the machine with an empty directory: operations a second, the server's CPU time
-#                                       for one, latencies in a closed loop, and at RATE (2000) a second from when each was due
-# Everything lives in $RINGLET_CACHE (~/.cache/ringlet), outside the tree. HEAP (1G; compare: 2G), CASSANDRA_VERSION, ADDRESS and
-# PORT (127.0.0.1:9042), THREADS (64) may be set, and SEED, the ADDRESS of a
-# node that runs, whose cluster it joins (with RING_DELAY=2000 at least, in ms: it looks for others no longer); it needs a JDK 17 and Maven (openjdk-17-jdk-headless, maven).
-# The node is as its own cassandra.yaml has it where that matters: periodic commit log, sixteen tokens, no authenticator;
-# LATEST=1 has what cassandra_latest.yaml has: trie memtables off the heap, BTI tables. PAXOS=v2: its paxos_variant. PATIENT=1 gives requests a minute: for tests.
+# Runs Apache Cassandra 5 on loopback, as a reference for tests and benchmarks. It needs JDK 17 and Maven
+# (openjdk-17-jdk-headless, maven), and keeps the jars and data in $RINGLET_CACHE (default ~/.cache/ringlet).
+#   bench/cassandra.sh start        Download the jars if needed, start a node and wait until it accepts clients.
+#   bench/cassandra.sh stop         Stop the node.
+#   bench/cassandra.sh clear        Stop the node and delete its data.
+#   bench/cassandra.sh pid          Print the node's process ID.
+#   bench/cassandra.sh compare [N]  Run `ringlet stress` with N operations (default 300000) against Cassandra and then
+#                                   Ringlet, each with an empty directory. Print throughput, server CPU time and latency.
+# The node uses a periodic commit log, 16 tokens and no authenticator. These environment variables apply:
+#   CASSANDRA_VERSION  The release to run (default 5.0.9).
+#   ADDRESS, PORT      The CQL address (default 127.0.0.1 and 9042).
+#   HEAP               The JVM's heap (default 1G, or 2G for compare).
+#   LATEST=1           Use the trie memtables and BTI SSTables of cassandra_latest.yaml.
+#   PAXOS=v2           Set paxos_variant.
+#   PATIENT=1          Set the request timeouts to one minute.
+#   SEED               Join the cluster of the node at this address. This needs RING_DELAY=2000 (ms) or more.
+#   THREADS, RATE      For compare: the requests in flight (default 64), and the fixed rate per second (default 2000).
 set -eu
-version=${CASSANDRA_VERSION:-5.0.6}
+version=${CASSANDRA_VERSION:-5.0.9}
 cache=${RINGLET_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ringlet}
 lib=$cache/cassandra-$version
 address=${ADDRESS:-127.0.0.1}
@@ -24,7 +30,7 @@ say() { printf '%s\n' "$*" >&2; }
 
 fetch() {
     [ -e "$lib/done" ] && return
-    say "fetching cassandra-all $version with what it needs"
+    say "fetching cassandra-all $version and its dependencies"
     mkdir -p "$lib"
     cat >"$lib/pom.xml" <<POM
 <project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
@@ -103,7 +109,7 @@ listening() { (: <"/dev/tcp/$address/$port") 2>/dev/null; }
 start() {
     fetch
     if running; then
-        say "it runs already, process $(cat "$run/pid")"
+        say "Cassandra is already running as process $(cat "$run/pid")"
         return
     fi
     configure
@@ -125,7 +131,7 @@ start() {
         running || break
         sleep 0.2
     done
-    say "it did not start; $run/log/out ends with:"
+    say "Cassandra did not start; $run/log/out ends with:"
     tail -20 "$run/log/out" >&2
     return 1
 }
@@ -184,7 +190,7 @@ compare() {
     pid=$!
     trap 'kill $pid 2>/dev/null' EXIT
     for ((i = 0; i < 200; i++)); do listening && break; sleep 0.05; done
-    listening || { say "our node does not listen; $ours/out ends with:"; tail "$ours/out" >&2; exit 1; }
+    listening || { say "the Ringlet node did not start; $ours/out ends with:"; tail "$ours/out" >&2; exit 1; }
     runs Ringlet "$pid" "$n"
     kill "$pid"
     wait "$pid" || true
@@ -197,5 +203,5 @@ pid) cat "$run/pid" ;;
 clear) stop && rm -rf "$run" ;;
 stop) stop ;;
 compare) compare "${2:-}" ;;
-*) sed -n '2,15s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
+*) sed -n '2,18s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac

@@ -37,6 +37,7 @@ EXTRA_DIST += \
 	docs/dashboard/console.png \
 	docs/dashboard/node-dark.png \
 	docs/dashboard/phone.png \
+	docs/data/seattle-weather-hourly-normals.csv \
 	docs/data/weather.csv \
 	docs/data/zipcodes.csv \
 	docs/decisions \
