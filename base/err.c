@@ -8,7 +8,7 @@
 
 void base_assert_fail(const char *expr, const char *file, int line)
 {
-    fprintf(stderr, "ringlet: broken invariant: %s (%s:%d); please report this\n", expr, file,
+    fprintf(stderr, "ringlet: assertion failed: %s (%s:%d); please report this\n", expr, file,
             line);
     abort();
 }

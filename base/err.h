@@ -38,7 +38,7 @@ enum base_outcome {
     X(NOTFOUND, 6, REFUSED, "not found")                                                           \
     X(UNAUTHORIZED, 7, REFUSED, "not authorized")                                                  \
     X(IO, 8, MAYBE, "input/output error")                                                          \
-    X(CORRUPT, 9, REFUSED, "damaged data")                                                         \
+    X(CORRUPT, 9, REFUSED, "corrupt data")                                                         \
     X(NOSPACE, 10, REFUSED, "no space left")                                                       \
     X(STOPPED, 11, REFUSED, "stopped after a failed write")                                        \
     X(LIMIT, 12, REFUSED, "limit exceeded")                                                        \
@@ -53,8 +53,8 @@ enum base_outcome {
     X(CLOSED, 21, REFUSED, "closed")                                                               \
     X(STALE, 22, REFUSED, "stale")                                                                 \
     X(INTERNAL, 23, MAYBE, "internal error")                                                       \
-    X(FUNCTION, 24, REFUSED, "a function failed")                                                  \
-    X(CONFLICT, 25, REFUSED, "another transaction came first")                                     \
+    X(FUNCTION, 24, REFUSED, "function execution failed")                                          \
+    X(CONFLICT, 25, REFUSED, "conflict with another transaction")                                  \
     X(READONLY, 26, REFUSED, "read-only")
 
 enum base_error {

@@ -15,9 +15,9 @@ static int fail(const struct base_json_reader *r, const char *expected, struct b
 {
     size_t at = (size_t)(r->p - r->start);
     if (r->p >= r->end)
-        return base_err_set(err, BASE_E_SYNTAX, "JSON ends at byte %zu where %s was expected", at,
-                            expected);
-    return base_err_set(err, BASE_E_SYNTAX, "JSON byte %zu: %s was expected", at, expected);
+        return base_err_set(err, BASE_E_SYNTAX, "unexpected end of JSON at byte %zu: expected %s",
+                            at, expected);
+    return base_err_set(err, BASE_E_SYNTAX, "invalid JSON at byte %zu: expected %s", at, expected);
 }
 
 static bool in_object(const struct base_json_reader *r)
@@ -33,7 +33,7 @@ static void after_value(struct base_json_reader *r)
 static int open_level(struct base_json_reader *r, bool object, struct base_err *err)
 {
     if (r->depth == BASE_JSON_DEPTH_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "JSON is nested more than %d deep",
+        return base_err_set(err, BASE_E_LIMIT, "JSON is nested more than %d levels deep",
                             BASE_JSON_DEPTH_MAX);
     uint64_t bit = (uint64_t)1 << r->depth++;
     r->in_object = object ? r->in_object | bit : r->in_object & ~bit;
@@ -64,7 +64,7 @@ static int scan_string(struct base_json_reader *r, struct base_json_token *token
     token->escaped = false;
     for (;; r->p++) {
         if (r->p >= r->end)
-            return fail(r, "the end of a string", err);
+            return fail(r, "a closing quote", err);
         if (*r->p == '"')
             break;
         if (*r->p < 0x20)
@@ -184,7 +184,7 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
 static int scan_key(struct base_json_reader *r, struct base_json_token *token, struct base_err *err)
 {
     if (r->p >= r->end || *r->p != '"')
-        return fail(r, "a member's name in quotes", err);
+        return fail(r, "a quoted member name", err);
     token->kind = BASE_JSON_KEY;
     int rc = scan_string(r, token, err);
     if (rc != BASE_OK)
@@ -208,7 +208,7 @@ int base_json_next(struct base_json_reader *r, struct base_json_token *token, st
         bool closes = c == (in_object(r) ? '}' : ']');
         switch ((enum expect)r->expect) {
         case DONE:
-            return c < 0 ? BASE_OK : fail(r, "the end", err);
+            return c < 0 ? BASE_OK : fail(r, "end of input", err);
         case COMMA_OR_END:
             if (c == ',') {
                 r->p++;

@@ -109,7 +109,7 @@ static int find_part(struct base_slice name, size_t *part, struct base_err *err)
         size_t at = strlen(all);
         snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", known);
     }
-    return base_err_set(err, BASE_E_NOTFOUND, "no part that logs is called \"%.*s\": %s",
+    return base_err_set(err, BASE_E_NOTFOUND, "unknown log module \"%.*s\"; expected one of: %s",
                         BASE_SLICE_ARG(name), all);
 }
 
@@ -129,9 +129,10 @@ int base_log_set(struct base_log *log, struct base_slice part, struct base_slice
             set_level(log, at, levels[i].level);
             return BASE_OK;
         }
-    return base_err_set(err, BASE_E_INVALID,
-                        "\"%.*s\" is no level: ALL, TRACE, DEBUG, INFO, WARN, ERROR, OFF",
-                        BASE_SLICE_ARG(level));
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "invalid log level \"%.*s\"; expected one of: ALL, TRACE, DEBUG, INFO, WARN, ERROR, OFF",
+        BASE_SLICE_ARG(level));
 }
 
 int base_log_set_all(struct base_log *log, const char *text, struct base_err *err)
@@ -140,7 +141,9 @@ int base_log_set_all(struct base_log *log, const char *text, struct base_err *er
     while (*text && rc == BASE_OK) {
         size_t len = strcspn(text, ","), name = strcspn(text, "=,");
         if (name == len)
-            return base_err_set(err, BASE_E_INVALID, "\"%.*s\" is no part=LEVEL", (int)len, text);
+            return base_err_set(err, BASE_E_INVALID,
+                                "invalid log level setting \"%.*s\"; expected module=LEVEL",
+                                (int)len, text);
         rc = base_log_set(log, base_slice(text, name), base_slice(text + name + 1, len - name - 1),
                           err);
         text += len + (text[len] == ',');

@@ -438,7 +438,7 @@ static void run_raw(uint64_t first)
             fail("raw write", &err);
         for (int i = 1; i < NODES; i++)
             if (!read_all(fds[i], &answer, 1))
-                fail("raw answer", NULL);
+                fail("raw response", NULL);
         latencies[latency_count++] = now_ns() - at;
     }
     uint64_t elapsed = now_ns() - start;
@@ -657,10 +657,10 @@ static void parse_arguments(int argc, char **argv)
     }
     if (in_flight == 0 || in_flight > IN_FLIGHT_MAX || write_count < 40 || single_count == 0 ||
         single_count > write_count) {
-        fprintf(
-            stderr,
-            "clusterbench: --in-flight from 1 to %d, --writes from 40, --singles up to --writes\n",
-            IN_FLIGHT_MAX);
+        fprintf(stderr,
+                "clusterbench: --in-flight must be 1 to %d, --writes at least 40, and --singles at "
+                "most --writes\n",
+                IN_FLIGHT_MAX);
         exit(2);
     }
 }

@@ -106,7 +106,7 @@ int main(int argc, char **argv)
         double rate = (double)count / (cpu_s() - from);
         best = rate > best ? rate : best;
     }
-    printf("%.0f rows a CPU second (%llu)\n", best, (unsigned long long)sum);
+    printf("%.0f rows per CPU second (%llu)\n", best, (unsigned long long)sum);
     driver_close(&c);
     return 0;
 }

@@ -180,8 +180,8 @@ int main(int argc, char **argv)
         state = progress(state);
     struct ring_placement *after = place(state);
     double needed = difference(before, after);
-    printf("%zu nodes, %zu join, %zu leave, %zu are replaced in one go: %.4f of the data moved, "
-           "%.4f is elsewhere now: %.3f times; %zu steps\n",
+    printf("%zu nodes, %zu joining, %zu leaving, %zu replaced concurrently: %.4f of the data "
+           "streamed, %.4f changed owner: ratio %.3f; %zu steps\n",
            nodes, kinds[0], kinds[1], kinds[2], moved / REPLICAS, needed / REPLICAS, moved / needed,
            steps);
     ring_placement_release(before);

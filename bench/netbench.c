@@ -116,7 +116,7 @@ static void on_request(void *ctx, struct net_inbound *in)
         return;
     }
     if (node->held_count == BASE_COUNT(node->held))
-        die("more are in flight than were sent");
+        die("more requests are in flight than were sent");
     node->held[(node->held_first + node->held_count) % BASE_COUNT(node->held)] = in;
     if (node->held_count++ == 0)
         net_loop_post(node->loop, &node->task);
@@ -155,14 +155,14 @@ static void on_undelivered(void *ctx, uint64_t id)
 static void on_unanswered(void *ctx, uint64_t id)
 {
     (void)ctx, (void)id;
-    die("a message has no answer");
+    die("a message received no response");
 }
 
 static void handle(void *ctx, struct net_http_request *request)
 {
     struct node *node = ctx;
     if (!net_internode_handle(node->internode, request))
-        die("a request that is none of ours");
+        die("unexpected HTTP request");
 }
 
 static void node_open(struct node *node, uint8_t id)

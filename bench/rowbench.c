@@ -129,7 +129,7 @@ static void bench_merge(const char *what, uint32_t count, bool shared, bool only
         drain(merge, &done);
         opens++;
     }
-    printf("%-52s %7.1f ns a row\n", what, (now_ns() - begin) / (double)done);
+    printf("%-52s %7.1f ns per row\n", what, (now_ns() - begin) / (double)done);
     merge->ops->close(merge);
 }
 
@@ -161,7 +161,7 @@ static void bench_rows(uint64_t wanted)
         }
         base_rows_close(&live);
     }
-    printf("%-52s %7.1f ns a row\n", "one source through merge and base_rows",
+    printf("%-52s %7.1f ns per row\n", "one source through merge and base_rows",
            (now_ns() - begin) / (double)done);
 }
 
@@ -187,7 +187,7 @@ int main(int argc, char **argv)
         while (base_cells_next(&it, &cell) > 0)
             sink += cell.value.data[0] + cell.column;
     }
-    printf("%-52s %7.1f ns a row\n", "decode, and walk 2 cells",
+    printf("%-52s %7.1f ns per row\n", "decode, and walk 2 cells",
            (now_ns() - begin) / (double)wanted);
     struct base_buf out;
     base_buf_init(&out, 4096);
@@ -196,7 +196,7 @@ int main(int argc, char **argv)
         base_buf_reset(&out);
         build(&out, (int64_t)i);
     }
-    printf("%-52s %7.1f ns a row\n", "build 2 cells", (now_ns() - begin) / (double)wanted);
+    printf("%-52s %7.1f ns per row\n", "build 2 cells", (now_ns() - begin) / (double)wanted);
     begin = now_ns();
     for (uint64_t i = 0; i < wanted / 4; i++) {
         struct base_slice versions[2] = {base_buf_view(&rows[0][i % ROWS_PER_PARTITION]),
@@ -204,7 +204,7 @@ int main(int argc, char **argv)
         base_buf_reset(&out);
         must(base_row_merge(versions, 2, BASE_DELETION_NONE, &out));
     }
-    printf("%-52s %7.1f ns a row\n", "base_row_merge of 2 versions",
+    printf("%-52s %7.1f ns per row\n", "base_row_merge of 2 versions",
            (now_ns() - begin) / (double)(wanted / 4));
     static struct bench_source alone;
     uint64_t done = 0;
@@ -217,7 +217,7 @@ int main(int argc, char **argv)
                                       .has_partition = true};
         drain(&alone.source, &done);
     }
-    printf("%-52s %7.1f ns a row\n", "the source alone", (now_ns() - begin) / (double)done);
+    printf("%-52s %7.1f ns per row\n", "the source alone", (now_ns() - begin) / (double)done);
     struct base_slices point = base_slices_all;
     bench_merge("merge of 1 source", 1, false, false, wanted, NULL);
     bench_merge("merge of 2 sources, distinct rows", 2, false, false, wanted, NULL);

@@ -141,8 +141,8 @@ static void write_narrow(const char *path, int compressor, bool direct, const st
     double end = now_ns();
     report(direct ? "write, one row a partition, direct" : "write, one row a partition",
            end - begin, n);
-    printf("    of that finish and sync %.0f ms, all of it %.0f ms by the clock; file %.1f MB of "
-           "%.1f, index %.1f KB, filter %.1f KB, %llu blocks\n",
+    printf("    including finish and sync %.0f ms, total wall time %.0f ms; file %.1f MB (%.1f "
+           "uncompressed), index %.1f KB, filter %.1f KB, %llu blocks\n",
            (end - synced) / 1e6, (wall_ns() - begin_wall) / 1e6, (double)info.file_size / 1e6,
            (double)info.data_bytes_uncompressed / 1e6, (double)info.index_bytes / 1e3,
            (double)info.filter_bytes / 1e3, (unsigned long long)info.block_count);
@@ -222,7 +222,7 @@ static void read_missing(struct lsm_sstable *sst, const struct key *keys, size_t
     for (size_t i = 0; i < n; i++)
         yes += lsmi_sst_may_contain(sst, base_slice(keys[i].bytes, keys[i].len));
     report("missing key (bounds and filter)", now_ns() - begin, n);
-    printf("    %.2f %% let through\n", 100.0 * (double)yes / (double)n);
+    printf("    %.2f %% false positives\n", 100.0 * (double)yes / (double)n);
 }
 
 static void scan(struct lsm_sstable *sst, bool reversed, const char *what)
@@ -277,7 +277,7 @@ static void scan_50(struct lsm_sstable *sst, const struct key *pkey, size_t rows
             src.source.ops->close(&src.source);
         }
         if (pass == 1)
-            report("50 rows from a random place", now_ns() - begin, n);
+            report("50 rows from a random position", now_ns() - begin, n);
     }
     lsmi_sst_source_fini(&src);
 }

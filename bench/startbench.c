@@ -177,9 +177,9 @@ int main(int argc, char **argv)
         pclose(f);
     }
     qsort(ms, (size_t)rounds, sizeof ms[0], by_value);
-    printf("data %zu MiB: first row %.1f ms after the process began (median of %d, worst %.1f)\n",
-           mib, ms[rounds / 2], rounds, ms[rounds - 1]);
-    printf("idle: %ld KiB resident, of which the host had %ld before; %d threads of ours, %ld "
+    printf("data %zu MiB: first row %.1f ms after process start (median of %d, worst %.1f)\n", mib,
+           ms[rounds / 2], rounds, ms[rounds - 1]);
+    printf("idle: %ld KiB resident (host process before loading: %ld); %d Ringlet threads, %ld "
            "wake-ups in 5 s\n",
            rss, before, threads, woken);
     return 0;

@@ -185,7 +185,7 @@ int main(int argc, char **argv)
     must(lsm_open(&options, &store, &err), &err);
     must(lsm_table_open(store, &desc, &table, &err), &err);
     must(lsm_replay(store, &err), &err);
-    printf("making a mutation: %.3f us (taken off below)\n", less);
+    printf("building a mutation: %.3f us (subtracted below)\n", less);
     fill(0, 1, less, "lsm_write, one by one");
     fill(ROWS, GROUP, less, "lsm_write, a row in groups of 1,000");
     fill(0, GROUP, less, "the same rows again (each merged with the old)");

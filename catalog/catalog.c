@@ -57,9 +57,10 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
         uint8_t version;
         struct cat_identity id = {0};
         if (base_get_u8(&in, &version) && version > IDENTITY_VERSION)
-            rc = base_err_set(err, BASE_E_VERSION,
-                              "catalog: key identity: version %u, this program knows %d",
-                              (unsigned)version, IDENTITY_VERSION);
+            rc =
+                base_err_set(err, BASE_E_VERSION,
+                             "catalog: key identity: unsupported format version %u (supported: %d)",
+                             (unsigned)version, IDENTITY_VERSION);
         else if (!base_get_raw(&in, sizeof id.host_id.b, &host) ||
                  !base_get_u32le(&in, &id.generation) || !base_get_u32le(&in, &id.format_version) ||
                  !base_get_bytes(&in, &name) || name.len >= sizeof id.cluster_name ||
@@ -133,7 +134,7 @@ static int last_epoch(struct cat_catalog *cat, uint64_t *epoch, struct base_err 
 static int stale(uint64_t epoch, uint64_t last, struct base_err *err)
 {
     return base_err_set(err, BASE_E_STALE,
-                        "metadata log: entry %llu does not follow the last one, %llu",
+                        "metadata log: entry %llu does not follow the last entry, %llu",
                         (unsigned long long)epoch, (unsigned long long)last);
 }
 
@@ -345,18 +346,20 @@ int cat_schema_load(struct cat_catalog *cat, struct base_schema **out, struct ba
     } else if (rc == BASE_OK) {
         rc = cat->ops->get(cat, key_schema, &value, err);
         if (rc == BASE_E_NOTFOUND)
-            rc = base_err_set(err, BASE_E_CORRUPT,
-                              "catalog: key schema is missing, the log is at %llu",
-                              (unsigned long long)last);
+            rc = base_err_set(
+                err, BASE_E_CORRUPT,
+                "catalog: key schema is missing, but the metadata log is at epoch %llu",
+                (unsigned long long)last);
         if (rc == BASE_OK) {
             rc = base_schema_decode(base_buf_view(&value), out, err);
             if (rc != BASE_OK)
                 rc = base_err_wrap(err, rc, "catalog: key schema");
         }
         if (rc == BASE_OK && (*out)->epoch != last) {
-            rc = base_err_set(err, BASE_E_CORRUPT,
-                              "catalog: key schema is of epoch %llu, the log is at %llu",
-                              (unsigned long long)(*out)->epoch, (unsigned long long)last);
+            rc = base_err_set(
+                err, BASE_E_CORRUPT,
+                "catalog: key schema is at epoch %llu, but the metadata log is at epoch %llu",
+                (unsigned long long)(*out)->epoch, (unsigned long long)last);
             base_schema_release(*out);
             *out = NULL;
         }

@@ -458,8 +458,8 @@ static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, siz
     struct base_slice at = n ? pairs[0].key : (struct base_slice){0};
     for (size_t i = 0; i < n; i++)
         if (pairs[i].key.len == 0 || pairs[i].key.len > CAT_KEY_LEN_MAX)
-            return base_err_set(err, BASE_E_LIMIT, "catalog %s: a key of %zu bytes", c->dir,
-                                pairs[i].key.len);
+            return base_err_set(err, BASE_E_LIMIT, "catalog %s: invalid key length of %zu bytes",
+                                c->dir, pairs[i].key.len);
     for (;;) {
         size_t seen = 0;
         int mdb = try_write(c, pairs, n, &at, &seen);
@@ -574,7 +574,7 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
     if (mkdir(c->dir, 0700) == 0)
         *created = true;
     else if (errno != EEXIST)
-        return fail_env(c, "make directory", errno, err);
+        return fail_env(c, "create directory", errno, err);
     int rc = check_entries(c, err);
     if (rc == BASE_OK)
         rc = validate_if_changed(c, err);
@@ -616,7 +616,7 @@ static int check_format(struct lmdb_catalog *c, struct base_err *err)
         rc = lmdb_scan(&c->base, base_slice(NULL, 0), any_pair, NULL, err);
         if (rc == BASE_E_EXISTS) {
             rc = base_err_set(err, BASE_E_CORRUPT,
-                              "catalog %s: no format key: not a catalog of ours, or damaged",
+                              "catalog %s: missing format key: not a Ringlet catalog, or corrupt",
                               c->dir);
         } else if (rc == BASE_OK) {
             base_put_le32(number, FORMAT_VERSION);
@@ -628,7 +628,7 @@ static int check_format(struct lmdb_catalog *c, struct base_err *err)
         uint32_t version = value.len == 4 ? base_get_le32(value.data) : 0;
         if (version != FORMAT_VERSION)
             rc = base_err_set(err, version > FORMAT_VERSION ? BASE_E_VERSION : BASE_E_CORRUPT,
-                              "catalog %s: format %u, this program knows %d", c->dir,
+                              "catalog %s: unsupported format version %u (supported: %d)", c->dir,
                               (unsigned)version, FORMAT_VERSION);
     }
     base_buf_fini(&value);

@@ -99,7 +99,7 @@ static int read_meta(struct walk *w, struct meta *out)
         }
     }
     if (rc == BASE_OK && !found)
-        rc = base_err_set(w->err, BASE_E_CORRUPT, "%s: both meta pages are damaged", w->path);
+        rc = base_err_set(w->err, BASE_E_CORRUPT, "%s: both meta pages are corrupt", w->path);
     return rc;
 }
 
@@ -201,13 +201,14 @@ static int visit_overflow_pair(struct walk *w, const struct node *node)
     uint8_t header[PAGE_HEADER];
     size_t got;
     if (page > w->size / w->meta.head.page_size || w->size - at < PAGE_HEADER + (uint64_t)node->len)
-        return report_fault(w, page <= w->size ? at : 0, "a value beyond the file's end");
+        return report_fault(w, page <= w->size ? at : 0,
+                            "value extends beyond the end of the file");
     int rc = read_bytes(w, at, header, sizeof header, &got);
     if (rc != BASE_OK)
         return rc;
     if (got < sizeof header || base_get_le64(header) != page ||
         !(base_get_le16(header + 10) & PAGE_OVERFLOW))
-        return report_fault(w, at, "not the page of a long value");
+        return report_fault(w, at, "invalid overflow page");
     uint8_t *value = malloc(node->len + 1u);
     if (!value)
         return base_err_no_memory(w->err, w->path);
@@ -224,7 +225,7 @@ static int walk_leaf(struct walk *w, struct base_slice page, uint32_t count, uin
     for (uint32_t i = 0; i < count && rc == BASE_OK; i++) {
         struct node node;
         if (!get_node(page, i, true, &node)) {
-            rc = report_fault(w, offset, "an entry beyond its page");
+            rc = report_fault(w, offset, "entry extends beyond the end of its page");
             continue;
         }
         int order = base_slice_compare(node.key, base_buf_view(&w->last));
@@ -246,7 +247,7 @@ static int walk_branch(struct walk *w, struct base_slice page, uint32_t count, u
     for (uint32_t i = 0; i < count && rc == BASE_OK; i++) {
         struct node node, next;
         if (!get_node(page, i, false, &node))
-            rc = report_fault(w, offset, "an entry beyond its page");
+            rc = report_fault(w, offset, "entry extends beyond the end of its page");
         else if (i + 1 == count || !get_node(page, i + 1, false, &next) ||
                  base_slice_compare(next.key, base_buf_view(&w->last)) > 0)
             rc = walk_page(w, node.child, depth + 1);
@@ -259,9 +260,9 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
     uint32_t size = w->meta.head.page_size;
     uint64_t offset = number * size;
     if (number >= w->size / size)
-        return report_fault(w, 0, "a page beyond the file's end is asked for");
+        return report_fault(w, 0, "page number is beyond the end of the file");
     if (depth > DEPTH_MAX || w->pages_left == 0)
-        return report_fault(w, offset, "the tree runs in a circle");
+        return report_fault(w, offset, "the B-tree contains a cycle");
     w->pages_left--;
     uint8_t *bytes = malloc(size);
     size_t got;
@@ -271,7 +272,7 @@ static int walk_page(struct walk *w, uint64_t number, unsigned depth)
         uint32_t count = lower >= PAGE_HEADER ? (lower - PAGE_HEADER) / 2u : 0;
         if (got < size || base_get_le64(bytes) != number || lower < PAGE_HEADER || lower > size ||
             !(flags & (PAGE_LEAF | PAGE_BRANCH)))
-            rc = report_fault(w, offset, "damaged page");
+            rc = report_fault(w, offset, "corrupt page");
         else if (flags & PAGE_LEAF)
             rc = walk_leaf(w, base_slice(bytes, size), count, offset);
         else
@@ -301,9 +302,9 @@ int cat_file_visit(struct base_fs *fs, const char *path, struct base_slice from,
             rc = walk_page(&w, w.meta.root, 1);
         if (rc != BASE_E_STALE)
             break;
-        rc = i < RESTARTS_MAX
-                 ? BASE_OK
-                 : base_err_set(w.err, BASE_E_BUSY, "%s: it changes all the time", path);
+        rc = i < RESTARTS_MAX ? BASE_OK
+                              : base_err_set(w.err, BASE_E_BUSY,
+                                             "cannot read %s: the file keeps changing", path);
     }
     base_file_close(w.file);
     base_buf_fini(&w.last);
@@ -387,12 +388,12 @@ static int validate_free_pages(struct validation *v, uint64_t number, struct bas
     uint64_t transaction = base_get_le64(key.data), previous = UINT64_MAX;
     if (transaction == 0 || transaction > v->head.transaction || value.len < 8 ||
         base_get_le64(value.data) > value.len / 8 - 1)
-        return reject(v, number, "a malformed entry of the free list");
+        return reject(v, number, "malformed free list entry");
     for (uint64_t i = 1; i <= base_get_le64(value.data); i++) {
         uint64_t page = base_get_le64(value.data + 8 * i);
         if (page >= previous || page > v->head.last_page ||
             (page < v->page_count && !claim_pages(v, page, 1)))
-            return reject(v, number, "the free list names a page that is not free");
+            return reject(v, number, "the free list contains a page that is not free");
         v->free_beyond += page >= v->page_count;
         previous = page;
     }
@@ -446,7 +447,7 @@ static bool are_nodes_valid(struct base_slice page, uint32_t count, bool leaf)
 static int validate_page(struct validation *v, uint64_t number, unsigned depth)
 {
     if (!claim_pages(v, number, 1))
-        return reject(v, number, "it is beyond the end of the file or is used twice");
+        return reject(v, number, "the page is beyond the end of the file or is used twice");
     struct base_slice page =
         base_slice(v->file.data + number * v->head.page_size, v->head.page_size);
     bool leaf = depth == v->depth;
@@ -455,9 +456,9 @@ static int validate_page(struct validation *v, uint64_t number, unsigned depth)
     if (base_get_le64(page.data) != number ||
         base_get_le16(page.data + 10) != (leaf ? PAGE_LEAF : PAGE_BRANCH) || lower % 2 ||
         upper % 2 || lower > upper || upper > page.len || count < (leaf || v->is_free_list ? 1 : 2))
-        return reject(v, number, "a malformed page header");
+        return reject(v, number, "malformed page header");
     if (!are_nodes_valid(page, count, leaf))
-        return reject(v, number, "a malformed entry");
+        return reject(v, number, "malformed entry");
     int rc = BASE_OK;
     struct node node;
     for (uint32_t i = 0; i < count && rc == BASE_OK && get_node(page, i, leaf, &node); i++) {
@@ -480,10 +481,10 @@ static int validate_tree(struct validation *v, const uint8_t *db, bool is_free_l
     v->last_key = (struct base_slice){0};
     if (base_get_le16(db + 4) != (is_free_list ? DB_INTEGER_KEYS : 0) || v->depth >= DEPTH_MAX ||
         (root == NO_PAGE) != (v->depth == 0))
-        return reject(v, meta_page, "a malformed description of a tree");
+        return reject(v, meta_page, "malformed B-tree descriptor");
     int rc = root == NO_PAGE ? BASE_OK : validate_page(v, root, 1);
     if (rc == BASE_OK && v->entries != base_get_le64(db + 32))
-        return reject(v, meta_page, "a tree does not have the recorded number of entries");
+        return reject(v, meta_page, "the B-tree does not have the recorded number of entries");
     return rc;
 }
 
@@ -498,7 +499,7 @@ static int validate_meta_pages(struct validation *v)
             !meta_decode(v->file.data + at, at, &metas[i]) ||
             metas[i].head.version != DATA_VERSION || metas[i].head.page_size > LMDB_PAGE_SIZE_MAX ||
             v->file.len / metas[i].head.page_size < 2)
-            return reject(v, i, "not a valid meta page");
+            return reject(v, i, "invalid meta page");
         v->head = metas[0].head;
     }
     unsigned newer = metas[1].head.transaction > metas[0].head.transaction;
@@ -506,7 +507,7 @@ static int validate_meta_pages(struct validation *v)
     if (v->head.transaction % 2 != newer ||
         v->head.transaction - metas[!newer].head.transaction > 1 ||
         (v->head.transaction && v->head.transaction == metas[!newer].head.transaction))
-        return reject(v, newer, "the meta pages are not of consecutive commits");
+        return reject(v, newer, "the meta pages are not from consecutive commits");
     return BASE_OK;
 }
 
@@ -598,7 +599,7 @@ static int file_write(struct cat_catalog *cat, const struct cat_pair *pairs, siz
                       struct base_err *err)
 {
     (void)cat, (void)pairs, (void)n;
-    return base_err_set(err, BASE_E_INVALID, "this catalog is only read");
+    return base_err_set(err, BASE_E_INVALID, "the catalog is read-only");
 }
 
 static void file_close(struct cat_catalog *cat)

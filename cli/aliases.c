@@ -58,7 +58,7 @@ int cli_parse_nodetool_options(struct cli_options *options, int *argc, char ***a
         if (!find_option((*argv)[0], *argc > 1 ? (*argv)[1] : NULL, &meaning, &value, &takes_next))
             return CLI_OK; /* leave it to ringlet's own option parser */
         if (!value)
-            return cli_usage(NULL, "%s takes a value", (*argv)[0]);
+            return cli_usage(NULL, "option %s requires a value", (*argv)[0]);
         if (meaning == HOST)
             options->host = value;
         if (meaning == PORT && strcmp(value, JMX_PORT) != 0 &&

@@ -73,7 +73,7 @@ static void flush_suppressed(struct kind *k)
 {
     char text[200];
     if (k->held) {
-        snprintf(text, sizeof text, "%u more lines within %d s like: %s", k->held, WINDOW_S,
+        snprintf(text, sizeof text, "suppressed %u similar lines in %d s: %s", k->held, WINDOW_S,
                  k->text);
         put_line(k->level, text);
     }

@@ -18,7 +18,7 @@ int cli_parse_port(const char *text, unsigned short *port)
     char *end;
     unsigned long value = strtoul(text, &end, 10);
     if (!*text || *end || value == 0 || value > 65535 || *text == '-')
-        return cli_usage(NULL, "--port takes a number from 1 to 65535, not \"%s\"", text);
+        return cli_usage(NULL, "--port must be a number from 1 to 65535, not \"%s\"", text);
     *port = (unsigned short)value;
     return CLI_OK;
 }
@@ -43,7 +43,7 @@ static int flush_output(int code)
     if (!failed && !ferror(stdout))
         return code;
     fprintf(stderr, "ringlet: standard output: %s\n",
-            failed && errno ? strerror(errno) : "not all could be written");
+            failed && errno ? strerror(errno) : "incomplete write");
     return code == CLI_OK ? CLI_FAILED : code;
 }
 
@@ -63,8 +63,8 @@ static int no_command(const char *name)
     for (size_t i = 0, n = cli_commands(all); i < n; i++)
         if (all[i].help->group != NODE_GROUP_NONE)
             base_nearest_offer(&nearest, base_slice_str(all[i].name));
-    return cli_usage(NULL, "there is no command \"%s\"%s%.*s%s", name,
-                     nearest.found.len ? ": did you mean " : "", BASE_SLICE_ARG(nearest.found),
+    return cli_usage(NULL, "unknown command \"%s\"%s%.*s%s", name,
+                     nearest.found.len ? "; did you mean " : "", BASE_SLICE_ARG(nearest.found),
                      nearest.found.len ? "?" : "");
 }
 
@@ -153,7 +153,7 @@ static int run_arguments(struct cli_options *options, int argc, char **argv)
     }
     options->ssl = options->ssl || options->cacert || options->cert;
     if (options->key && !options->cert)
-        return cli_usage(NULL, "--key is of no use without --cert");
+        return cli_usage(NULL, "--key requires --cert");
     return run_command(options, argc - optind, argv + optind);
 }
 

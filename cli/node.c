@@ -28,12 +28,12 @@ static int take_option(const struct cli_command *command, struct arguments *a, c
                                              : strlen(text) - 2;
     *took_next = !equals;
     if (len == 0 || len >= sizeof a->names[0])
-        return cli_usage(command, "\"%s\" is no --option=value", text);
+        return cli_usage(command, "invalid argument \"%s\": expected --option=value", text);
     const char *value = equals ? equals + 1 : next;
     if (!value || !*value) /* an unset shell variable must not select the default */
-        return cli_usage(command, "%s needs a value", text);
+        return cli_usage(command, "option %s requires a value", text);
     if (a->count == OPTIONS_MAX)
-        return cli_usage(command, "more than %d options", OPTIONS_MAX);
+        return cli_usage(command, "too many options (limit %d)", OPTIONS_MAX);
     memcpy(a->names[a->count], text + 2, len);
     a->names[a->count][len] = 0;
     a->options[a->count] = (struct node_option){a->names[a->count], value};
@@ -51,7 +51,8 @@ static int take_program_option(const struct cli_command *command, struct argumen
         a->count--;
         return cli_log_format(last->value)
                    ? CLI_OK
-                   : cli_usage(command, "--log-format is text or json, not \"%s\"", last->value);
+                   : cli_usage(command, "--log-format must be text or json, not \"%s\"",
+                               last->value);
     }
     const char **value = strcmp(last->name, "config") == 0   ? &config->config_file
                          : strcmp(last->name, "data") == 0   ? &config->node.dir

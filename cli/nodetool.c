@@ -97,13 +97,13 @@ static const char *suggest_remedy(const struct net_http_call *http)
 {
     const bool is_tls = strncmp(http->url, "https:", 6) == 0;
     if (http->rc == BASE_E_UNAVAILABLE)
-        return " (is the node running? start one: ringlet node)";
+        return " (is the node running? To start one, run: ringlet node)";
     if (http->rc == BASE_E_UNAUTHORIZED && !http->tls.ca)
         return " (if the cluster has its own CA, use --cacert FILE)";
     if (http->rc != BASE_E_IO && http->rc != BASE_E_CLOSED)
         return "";
-    return is_tls ? " (is that the node's port for HTTP? the default is 7000)"
-                  : " (is that the node's port for HTTP? if it uses TLS, use --cacert FILE)";
+    return is_tls ? " (is this the node's HTTP port? The default is 7000)"
+                  : " (is this the node's HTTP port? If the node uses TLS, use --cacert FILE)";
 }
 
 static int call_node(struct call *call, struct base_err *err)
@@ -154,7 +154,7 @@ int cli_nodetool_show(const struct cli_options *options, const char *name, struc
     else
         rc = node_admin_render(name, json, &text, err);
     if (rc == BASE_OK && text.len && fwrite(text.data, 1, text.len, stdout) != text.len)
-        rc = base_err_set(err, BASE_E_IO, "write to standard output");
+        rc = base_err_set(err, BASE_E_IO, "cannot write to standard output");
     base_buf_fini(&text);
     return rc;
 }

@@ -56,9 +56,10 @@ static int preview_and_confirm(const struct cli_options *options, char *argument
     fflush(stdout);
     if (rc == BASE_OK && !isatty(STDIN_FILENO))
         rc = base_err_set(err, BASE_E_INVALID,
-                          "nothing was done: nobody is there to confirm it; scripts say --yes");
+                          "cannot ask for confirmation: standard input is not a terminal; nothing "
+                          "was changed; use --yes in scripts");
     else if (rc == BASE_OK && !confirm())
-        rc = base_err_set(err, BASE_E_INVALID, "nothing was done");
+        rc = base_err_set(err, BASE_E_INVALID, "cancelled; nothing was changed");
     return rc;
 }
 
@@ -74,7 +75,7 @@ static int recover(const struct cli_options *options)
     base_buf_fini(&json);
     if (rc != BASE_OK)
         return cli_fail(&err);
-    puts("The new group stands.");
+    puts("Quorum recovery completed.");
     return CLI_OK;
 }
 
@@ -87,6 +88,6 @@ int cli_any_cluster(const struct cli_options *options, const struct cli_command 
     if (argc == 1)
         return recover(options);
     if (strcmp(argv[1], "--yes") != 0 || !cli_find_nodetool_command("recover", &about))
-        return cli_usage(command, "recover takes --yes, not \"%s\"", argv[1]);
+        return cli_usage(command, "invalid argument \"%s\": recover accepts only --yes", argv[1]);
     return cli_nodetool(options, &about, argc - 1, argv + 1);
 }

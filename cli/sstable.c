@@ -17,10 +17,11 @@ int cli_sstable(const struct cli_options *options, const struct cli_command *com
     struct base_err err = {0};
     if (argc != 2 || (strcmp(argv[0], "dump") != 0 && strcmp(argv[0], "metadata") != 0 &&
                       strcmp(argv[0], "verify") != 0))
-        return cli_usage(command, "say what to do and with which directory or file");
+        return cli_usage(command,
+                         "expected dump, metadata or verify, followed by a directory or file");
     int rc = tools_sstable_command(argv[0], argv[1], options->json, print, NULL, &err);
     if (rc == BASE_OK && fflush(stdout) != 0)
-        rc = base_err_set(&err, BASE_E_IO, "write to standard output");
+        rc = base_err_set(&err, BASE_E_IO, "cannot write to standard output");
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }
 
@@ -29,7 +30,7 @@ int cli_inspect(const struct cli_options *options, const struct cli_command *com
 {
     int code = CLI_OK;
     if (argc == 0)
-        return cli_usage(command, "say which files, or which directory");
+        return cli_usage(command, "missing file or directory argument");
     for (int i = 0; i < argc; i++) {
         struct base_err err = {0};
         if (tools_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK) {

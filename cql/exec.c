@@ -149,7 +149,7 @@ static int check_values(struct cql_exec *exec)
     const struct cql_prepared *p = exec->prepared;
     if (exec->value_count != p->bind_count)
         return base_err_set(&exec->err, BASE_E_INVALID,
-                            "Invalid amount of bind variables: there are %zu, and %zu values",
+                            "Invalid amount of bind variables: expected %zu, got %zu",
                             p->bind_count, exec->value_count);
     return BASE_OK;
 }

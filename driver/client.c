@@ -47,8 +47,8 @@ static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_
         if (c->config.interrupted && c->config.interrupted(c->config.interrupted_ctx))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         if (left <= 0)
-            return base_err_set(err, BASE_E_TIMEOUT, "no answer from %s:%u in time", c->config.host,
-                                c->config.port);
+            return base_err_set(err, BASE_E_TIMEOUT, "timed out waiting for a response from %s:%u",
+                                c->config.host, c->config.port);
         int n = poll(fds, count, left < POLL_SLICE_MS ? (int)left : POLL_SLICE_MS);
         if (n > 0)
             return BASE_OK;
@@ -172,7 +172,7 @@ static int read_once(struct driver_connection *c, struct base_err *err)
     }
     int rc = base_buf_reserve(&c->received, room);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for an answer of %zu bytes", room);
+        return base_err_set(err, rc, "cannot allocate %zu bytes for a response", room);
     uint8_t *place = c->received.data + c->received.len;
     size_t size = c->received.cap - c->received.len;
     ssize_t n;
@@ -190,8 +190,8 @@ static int read_once(struct driver_connection *c, struct base_err *err)
         return BASE_E_BUSY;
     if (c->tls && errno == EACCES)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "%s:%u: TLS: it wants a certificate that it trusts", c->config.host,
-                            c->config.port);
+                            "%s:%u: TLS: the server requires a trusted client certificate",
+                            c->config.host, c->config.port);
     return base_err_set(err, BASE_E_CLOSED, "receive from %s:%u: %s", c->config.host,
                         c->config.port, strerror(errno));
 }
@@ -247,8 +247,9 @@ static int receive(struct driver_connection *c, int64_t until_ms, struct cql_mes
                 return BASE_OK;
             if (now_ms() <= until_ms)
                 continue;
-            return base_err_set(err, BASE_E_TIMEOUT, "%s:%u answers what nobody asked",
-                                c->config.host, c->config.port);
+            return base_err_set(err, BASE_E_TIMEOUT,
+                                "timed out: %s:%u sent only unsolicited messages", c->config.host,
+                                c->config.port);
         }
         int rc = driver_read(c, err);
         if (rc == BASE_E_BUSY)
@@ -307,7 +308,7 @@ static int take_reply(struct driver_connection *c, struct base_arena *arena,
 {
     int rc = base_arena_copy(arena, message->body, &message->body);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for an answer");
+        return base_err_set(err, rc, "cannot allocate memory for a response");
     rc = cql_get_prefix(message, arena, &reply->prefix, err);
     if (rc != BASE_OK)
         return rc;
@@ -319,8 +320,8 @@ static int take_reply(struct driver_connection *c, struct base_arena *arena,
         rc = cql_get_result(arena, c->version, message->body, &reply->result, err);
         return rc == BASE_OK ? check_result(c, &reply->result, may_skip_metadata, err) : rc;
     default:
-        return base_err_set(err, BASE_E_INVALID, "%s:%u answered with message %u", c->config.host,
-                            c->config.port, message->opcode);
+        return base_err_set(err, BASE_E_INVALID, "%s:%u sent an unexpected response (opcode %u)",
+                            c->config.host, c->config.port, message->opcode);
     }
 }
 
@@ -345,7 +346,7 @@ int driver_query(struct driver_connection *c, struct base_arena *arena,
 {
     int rc = begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for a request");
+        return base_err_set(err, rc, "cannot allocate memory for a request");
     return call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
 }
 
@@ -355,10 +356,11 @@ int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct
     struct cql_prepare_request request = {.text = text};
     int rc = begin_request(c, CQL_OPCODE_PREPARE, 0);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for a request");
+        return base_err_set(err, rc, "cannot allocate memory for a request");
     rc = call(c, arena, cql_put_prepare(&c->out.bytes, c->version, &request), reply, err);
     if (rc == BASE_OK && !reply->is_error && reply->result.kind != CQL_RESULT_PREPARED)
-        return base_err_set(err, BASE_E_INVALID, "%s:%u answered PREPARE with a result of kind %d",
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s:%u responded to PREPARE with an unexpected result of kind %d",
                             c->config.host, c->config.port, (int)reply->result.kind);
     return rc;
 }
@@ -368,7 +370,7 @@ int driver_execute_begin(struct driver_connection *c, const struct cql_execute *
 {
     int rc = begin_request(c, CQL_OPCODE_EXECUTE, 0);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for a request");
+        return base_err_set(err, rc, "cannot allocate memory for a request");
     return send_request(c, cql_put_execute(&c->out.bytes, c->version, execute),
                         now_ms() + c->config.request_timeout_ms, err);
 }
@@ -388,7 +390,7 @@ int driver_batch(struct driver_connection *c, struct base_arena *arena,
 {
     int rc = begin_request(c, CQL_OPCODE_BATCH, 0);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for a request");
+        return base_err_set(err, rc, "cannot allocate memory for a request");
     return call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
 }
 
@@ -496,7 +498,8 @@ static int decode_setup_error(struct driver_connection *c, struct base_arena *ar
 static int unexpected(const struct driver_connection *c, const struct cql_message *message,
                       struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID, "%s:%u answered the greeting with message %u",
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s:%u sent an unexpected response during the handshake (opcode %u)",
                         c->config.host, c->config.port, message->opcode);
 }
 
@@ -508,17 +511,17 @@ static int request_options(struct driver_connection *c, struct base_arena *arena
     struct cql_message message = {0};
     int rc = begin_request(c, CQL_OPCODE_OPTIONS, 0);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for a request");
+        return base_err_set(err, rc, "cannot allocate memory for a request");
     rc = send_and_receive(c, BASE_OK, c->config.connect_timeout_ms, &message, err);
     if (rc == BASE_E_INVALID && message.version && message.version < CQL_WIRE_VERSION_MIN)
         return base_err_set(err, BASE_E_VERSION,
-                            "%s:%u is too old: it speaks protocol %u of CQL at most, and %d is "
-                            "needed (Apache Cassandra 2.1 and later)",
+                            "%s:%u is too old: it supports native protocol versions up to %u, but "
+                            "version %d is required (Apache Cassandra 2.1 or later)",
                             c->config.host, c->config.port, message.version, CQL_WIRE_VERSION_MIN);
     if (rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED || rc == BASE_E_INVALID)
-        return base_err_set(err, rc, "%s (is %u its port for CQL, or does it %s TLS?)",
-                            base_err_text(err), c->config.port,
-                            c->config.ssl ? "not use" : "require");
+        return base_err_set(
+            err, rc, "%s (check whether %u is the server's CQL port; the server might %s TLS)",
+            base_err_text(err), c->config.port, c->config.ssl ? "not use" : "require");
     if (rc != BASE_OK)
         return rc;
     if (message.opcode == CQL_OPCODE_ERROR)
@@ -529,7 +532,7 @@ static int request_options(struct driver_connection *c, struct base_arena *arena
     size_t count;
     struct base_reader r = base_reader(message.body);
     if (!cql_wire_get_multimap(&r, arena, &entries, &count))
-        return base_err_set(err, BASE_E_INVALID, "%s:%u: its SUPPORTED message cannot be read",
+        return base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed SUPPORTED message",
                             c->config.host, c->config.port);
     *lz4 = false;
     for (size_t i = 0; i < count; i++)
@@ -545,7 +548,7 @@ static int log_in(struct driver_connection *c, struct base_arena *arena, struct 
     struct cql_message message;
     struct base_buf token;
     if (!c->config.user)
-        return base_err_set(err, BASE_E_UNAUTHORIZED, "%s:%u wants a user name and a password",
+        return base_err_set(err, BASE_E_UNAUTHORIZED, "%s:%u requires a user name and password",
                             c->config.host, c->config.port);
     base_buf_init(&token, 4096);
     int rc = base_buf_put_u8(&token, 0);
@@ -585,7 +588,7 @@ static int start_up(struct driver_connection *c, struct base_arena *arena, bool 
         {BASE_SLICE_LIT("COMPRESSION"), BASE_SLICE_LIT("lz4")}};
     int rc = begin_request(c, CQL_OPCODE_STARTUP, 0);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "room for a request");
+        return base_err_set(err, rc, "cannot allocate memory for a request");
     c->in.version = c->version;
     if (lz4 && c->version < 5) /* the response to STARTUP may already be compressed */
         c->in.compression = CQL_WIRE_LZ4;
@@ -610,8 +613,8 @@ static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_
         rc = wait_for(c, c->fd, net_tls_client_wants_write(c->tls) ? POLLOUT : POLLIN, until_ms,
                       err);
     return rc == BASE_OK     ? rc
-           : rc == BASE_E_IO ? base_err_wrap(err, rc, "%s:%u (does it speak TLS?)", c->config.host,
-                                             c->config.port)
+           : rc == BASE_E_IO ? base_err_wrap(err, rc, "%s:%u (check that the server uses TLS)",
+                                             c->config.host, c->config.port)
                              : base_err_wrap(err, rc, "%s:%u", c->config.host, c->config.port);
 }
 

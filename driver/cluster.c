@@ -54,11 +54,11 @@ int driver_cluster_add(struct driver_cluster *cluster, const char *name, uint16_
                        struct base_err *err)
 {
     if (cluster->host_count == DRIVER_HOSTS_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "the cluster had more than %d nodes",
+        return base_err_set(err, BASE_E_LIMIT, "too many cluster nodes seen (limit %d)",
                             DRIVER_HOSTS_MAX);
     if (base_array_reserve((void **)&cluster->hosts, &cluster->host_cap, cluster->host_count + 1,
                            sizeof *cluster->hosts) != BASE_OK)
-        return base_err_no_memory(err, "the cluster's nodes");
+        return base_err_no_memory(err, "list of cluster nodes");
     struct driver_host *host = &cluster->hosts[cluster->host_count++];
     *host = (struct driver_host){.port = port};
     snprintf(host->name, sizeof host->name, "%s", name);
@@ -136,10 +136,10 @@ static int find_local_dc(struct driver_cluster *cluster, const struct driver_rin
             len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len ? ", " : "",
                                     BASE_SLICE_ARG(node->dc));
     }
-    return base_err_set(err, BASE_E_CONFIG,
-                        "the cluster has no data centre \"%s\": it has %s (names are "
-                        "case-sensitive)",
-                        cluster->dc, names);
+    return base_err_set(
+        err, BASE_E_CONFIG,
+        "the cluster has no data centre \"%s\"; available: %s (names are case-sensitive)",
+        cluster->dc, names);
 }
 
 /* Restricts `replication` to data center `dc`, because only local replicas are looked up. */
@@ -159,7 +159,8 @@ int driver_cluster_learn(struct driver_cluster *cluster, size_t asked,
     uint16_t near = 0, *host_of = malloc((ring->node_count + 1) * sizeof *host_of);
     uint16_t port = cluster->hosts[asked].port;
     int rc = host_of ? find_local_dc(cluster, ring, &near, err)
-                     : base_err_set(err, BASE_E_NOMEM, "the cluster's nodes");
+                     : base_err_set(err, BASE_E_NOMEM,
+                                    "cannot allocate memory for the list of cluster nodes");
     for (size_t i = 0; rc == BASE_OK && i < ring->node_count; i++) {
         const struct driver_ring_node *node = &ring->nodes[i];
         uint16_t its_port = node->port ? node->port : port;

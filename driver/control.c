@@ -201,8 +201,8 @@ void driver_control_next(struct driver_control *control, uint64_t now_ms, struct
     uint64_t quiet = control->has_events ? DRIVER_CONTROL_QUIET_MS : REFRESH_DELAY_MS;
     if (rc == BASE_E_BUSY && control->awaited &&
         now_ms - control->asked_ms > DRIVER_CONTROL_ANSWER_MS)
-        rc = base_err_set(err, BASE_E_TIMEOUT, "no answer from %s:%u in time", cql->config.host,
-                          cql->config.port);
+        rc = base_err_set(err, BASE_E_TIMEOUT, "timed out waiting for a response from %s:%u",
+                          cql->config.host, cql->config.port);
     if (rc == BASE_E_BUSY && control->again_ms && now_ms >= control->again_ms && !control->metadata)
         request_metadata(control, now_ms);
     if (rc == BASE_E_BUSY && !control->awaited && now_ms - control->asked_ms > quiet)

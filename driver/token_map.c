@@ -67,10 +67,10 @@ int driver_ring_build(struct driver_ring *ring, struct base_arena *arena, struct
     if (ring->dcs)
         number_dcs_and_racks(ring);
     if (total > DRIVER_RING_TOKENS_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "the ring has %zu tokens", total);
+        return base_err_set(err, BASE_E_LIMIT, "the ring has too many tokens (%zu)", total);
     ring->tokens = base_arena_alloc(arena, (total + 1) * sizeof *ring->tokens);
     if (!ring->tokens || !ring->dcs)
-        return base_err_set(err, BASE_E_NOMEM, "the ring's tokens");
+        return base_err_set(err, BASE_E_NOMEM, "cannot allocate memory for the token ring");
     for (size_t i = 0; i < ring->node_count; i++) {
         struct base_reader r = base_reader(ring->nodes[i].tokens);
         if (!ring->nodes[i].tokens.len || !cql_wire_get_int(&r, &count))
@@ -82,7 +82,7 @@ int driver_ring_build(struct driver_ring *ring, struct base_arena *arena, struct
             if (!cql_wire_get_bytes(&r, &text, &is_null) || is_null ||
                 !parse_token(text, &t->token)) {
                 ring->token_count = 0;
-                return base_err_set(err, BASE_E_INVALID, "%s: its tokens cannot be read",
+                return base_err_set(err, BASE_E_INVALID, "node %s has a malformed token list",
                                     ring->nodes[i].host);
             }
             t->node = (uint16_t)i;
@@ -132,12 +132,12 @@ int driver_replication_parse(struct base_slice map, struct driver_replication *o
     int32_t count = 0;
     memset(out, 0, sizeof *out);
     if (!cql_wire_get_int(&r, &count))
-        return base_err_set(err, BASE_E_INVALID, "the replication cannot be read");
+        return base_err_set(err, BASE_E_INVALID, "malformed replication settings");
     while (count-- > 0) {
         struct base_slice key, value;
         bool no_key, no_value;
         if (!cql_wire_get_bytes(&r, &key, &no_key) || !cql_wire_get_bytes(&r, &value, &no_value))
-            return base_err_set(err, BASE_E_INVALID, "the replication cannot be read");
+            return base_err_set(err, BASE_E_INVALID, "malformed replication settings");
         if (base_slice_equal(key, BASE_SLICE_LIT("class"))) {
             out->kind = kind_of(value);
         } else if (base_slice_equal(key, BASE_SLICE_LIT("replication_factor"))) {

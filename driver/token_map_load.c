@@ -61,12 +61,13 @@ static int take_rows(struct driver_ring *ring, struct base_arena *arena,
 {
     size_t room = ring->node_count + result->row_count;
     if (room > DRIVER_RING_NODES_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "the cluster has %zu nodes", room);
+        return base_err_set(err, BASE_E_LIMIT, "the cluster has too many nodes (%zu)", room);
     struct driver_ring_node *nodes = base_arena_alloc(arena, (room + 1) * sizeof *nodes);
     struct cql_value *cells = base_arena_alloc(arena, (result->column_count + 1) * sizeof *cells);
     struct base_reader rows = base_reader(result->rows);
     if (!nodes || !cells)
-        return base_err_set(err, BASE_E_NOMEM, "the cluster's nodes");
+        return base_err_set(err, BASE_E_NOMEM,
+                            "cannot allocate memory for the list of cluster nodes");
     if (ring->node_count)
         memcpy(nodes, ring->nodes, ring->node_count * sizeof *nodes);
     ring->nodes = nodes;
@@ -96,7 +97,7 @@ int driver_ring_take(struct driver_ring *ring, struct base_arena *arena, const c
 {
     memset(ring, 0, sizeof *ring);
     if (local->row_count != 1)
-        return base_err_set(err, BASE_E_INVALID, "%s: system.local has %u rows", asked,
+        return base_err_set(err, BASE_E_INVALID, "%s: system.local has %u rows, expected 1", asked,
                             local->row_count);
     int rc = take_rows(ring, arena, local, "rpc_address", "rpc_port", asked, err);
     if (rc == BASE_OK)
@@ -166,7 +167,7 @@ int driver_keyspaces_take(struct driver_metadata *metadata, const struct cql_res
     metadata->keyspaces =
         base_arena_alloc(&metadata->arena, (result->row_count + 1) * sizeof *metadata->keyspaces);
     if (!metadata->keyspaces)
-        return base_err_set(err, BASE_E_NOMEM, "the keyspaces");
+        return base_err_set(err, BASE_E_NOMEM, "cannot allocate memory for the list of keyspaces");
     while (result->column_count == BASE_COUNT(cells) &&
            metadata->keyspace_count < result->row_count &&
            cql_next_row(&rows, cells, BASE_COUNT(cells))) {
@@ -174,7 +175,8 @@ int driver_keyspaces_take(struct driver_metadata *metadata, const struct cql_res
         keyspace->name = cells[0].bytes;
         keyspace->replication = base_arena_alloc(&metadata->arena, sizeof *keyspace->replication);
         if (!keyspace->replication)
-            return base_err_set(err, BASE_E_NOMEM, "the keyspaces");
+            return base_err_set(err, BASE_E_NOMEM,
+                                "cannot allocate memory for the list of keyspaces");
         int rc = driver_replication_parse(cells[1].bytes, keyspace->replication, err);
         if (rc != BASE_OK)
             return rc;

@@ -242,7 +242,7 @@ static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sst
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(changed); i++)
         rc = base_fs_sync_dir(fs, changed[i], err);
     atomic_store(&store->nothing_set_aside, false);
-    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "set data aside in %s", dir);
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "quarantine data in %s", dir);
 }
 
 int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
@@ -264,8 +264,8 @@ int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, str
     int rc = link_sstables(table, &sst, 1, err);
     if (rc == BASE_OK)
         base_logf(table->store->options.log, BASE_LOG_WARN,
-                  "the corrupt SSTable %s is set aside in store/" LSM_SET_ASIDE_DIR
-                  " of the data directory, because it may hold the only copy of some rows",
+                  "moved corrupt SSTable %s to store/" LSM_SET_ASIDE_DIR
+                  " in the data directory, because it may hold the only copy of some rows",
                   sst->path);
     return rc;
 }

@@ -368,8 +368,8 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
         rc = compaction_open(table, err);
     if (rc == BASE_OK) {
         base_log_of(BASE_LOG_OF_lsm_compaction, table->store->options.log, BASE_LOG_TRACE,
-                    "%s: %zu of %zu sstables are merged%s: %llu bytes", c->desc->desc.name,
-                    c->input_count, c->view->sstable_count, c->major ? ", as was asked for" : "",
+                    "%s: compacting %zu of %zu SSTables%s: %llu bytes", c->desc->desc.name,
+                    c->input_count, c->view->sstable_count, c->major ? ", as requested" : "",
                     (unsigned long long)c->size_in);
         c->job.phase = LSMI_COPY;
         set_size(table, c->size_in, c->input_count);
@@ -414,7 +414,7 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
         rc = lsmi_sstable_open(store, c->id, c->index, &c->sstable, err);
     /* An unreadable output must not stop the job: the inputs are intact, so it can be retried. */
     if (rc == BASE_E_CORRUPT)
-        return base_err_wrap(err, BASE_E_IO, "open the output");
+        return base_err_wrap(err, BASE_E_IO, "open the compaction output");
     if (rc == BASE_OK)
         c->job.phase = LSMI_COMMIT;
     return rc;
@@ -524,7 +524,7 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
     if (rc == BASE_OK && old && c->salvage)
         base_logf(
             store->options.log, BASE_LOG_WARN,
-            "table %s: replaced %s by a copy of its readable blocks; %zu token ranges were lost",
+            "table %s: replaced %s with a copy of its readable blocks; %zu token ranges were lost",
             c->desc->desc.name, c->inputs[0]->path, c->lost.count);
     if (rc == BASE_OK && old) {
         atomic_fetch_add(&store->compactions, 1);
@@ -533,7 +533,7 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
         uint64_t left = c->sstable ? lsmi_sst_info(c->sstable)->file_size : 0;
         atomic_fetch_add(&store->compacted_written, left);
         base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, BASE_LOG_TRACE,
-                    "%s: merged, %llu of %llu bytes are left", c->desc->desc.name,
+                    "%s: compaction finished, %llu of %llu bytes remain", c->desc->desc.name,
                     (unsigned long long)left, (unsigned long long)c->size_in);
     }
     if (rc == BASE_OK) {

@@ -37,8 +37,8 @@ void lsmi_space_note_job_error(struct lsm_store *store, int rc, const struct bas
 {
     if (rc == BASE_E_NOSPACE && !atomic_exchange(&store->full_logged, true))
         base_logf(store->options.log, BASE_LOG_ERROR,
-                  "the disk is full: writes that need space are refused until there is some, reads "
-                  "go on (%s)",
+                  "the disk is full: writes that need space are rejected until space is freed, "
+                  "reads continue (%s)",
                   base_err_message(err, rc));
 }
 
@@ -56,7 +56,7 @@ void lsmi_space_note_success(struct lsm_store *store, bool by_write)
     if (atomic_load(&store->full_logged) && !refused_lately(store) &&
         !find_failing_job(store, BASE_E_NOSPACE, NULL) &&
         atomic_exchange(&store->full_logged, false))
-        base_logf(store->options.log, BASE_LOG_INFO, "there is space on the disk again");
+        base_logf(store->options.log, BASE_LOG_INFO, "disk space is available again");
 }
 
 void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats)
@@ -76,8 +76,9 @@ void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report)
         base_degraded_add(report, BASE_DEGRADED_STORE_STOPPED,
                           "the store stopped writing after a failed write; see the log");
     if (refused_lately(store))
-        base_degraded_add(report, BASE_DEGRADED_DISK_FULL,
-                          "the disk is full: writes are refused until there is space, reads go on");
+        base_degraded_add(
+            report, BASE_DEGRADED_DISK_FULL,
+            "the disk is full: writes are rejected until space is freed, reads continue");
     if (find_failing_job(store, BASE_OK, &err))
         base_degraded_add(report, BASE_DEGRADED_MAINTENANCE_FAILING, "%s", err.text);
     size_t fence_count = lsm_fences_list(store, NULL, 0);

@@ -66,7 +66,7 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     struct lsm_table *table = lsmi_table_acquire(store, table_id);
     *out = (struct lsm_export_info){0};
     if (!table)
-        return base_err_set(err, BASE_E_NOTFOUND, "an export: there is no such table here");
+        return base_err_set(err, BASE_E_NOTFOUND, "export: no such table on this node");
     int rc = lsmi_table_check_suspended(table, err);
     if (rc == BASE_OK)
         rc = lsmi_fences_check(table, tokens, count, err);
@@ -80,9 +80,9 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     }
     lsmi_table_release(table);
     if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "an export");
+        return base_err_wrap(err, rc, "export");
     if (!export)
-        return base_err_no_memory(err, "an export");
+        return base_err_no_memory(err, "export");
     size_t open = 0;
     pthread_mutex_lock(&store->transfers_lock);
     for (const struct lsmi_export *other = store->exports; other; other = other->next)
@@ -97,8 +97,8 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
         return BASE_OK;
     release(export);
     *out = (struct lsm_export_info){0};
-    return base_err_set(err, BASE_E_LIMIT, "%d exports are open already: wait until one has ended",
-                        EXPORTS_MAX);
+    return base_err_set(err, BASE_E_LIMIT,
+                        "too many open exports (limit %d); wait for one to finish", EXPORTS_MAX);
 }
 
 static struct lsmi_export *acquire(struct lsm_store *store, uint64_t number)
@@ -145,7 +145,7 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
 {
     struct lsmi_export *export = acquire(store, number);
     if (!export)
-        return base_err_set(err, BASE_E_NOTFOUND, "there is no export %llu any more",
+        return base_err_set(err, BASE_E_NOTFOUND, "export %llu no longer exists",
                             (unsigned long long)number);
     struct base_buf key;
     struct lsmi_run_position place = {.key = &key};
@@ -154,7 +154,7 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
     base_buf_reset(next);
     int rc = decode_cursor(export, at, &file, &place)
                  ? BASE_OK
-                 : base_err_set(err, BASE_E_INVALID, "the export has no such place");
+                 : base_err_set(err, BASE_E_INVALID, "invalid export position");
     while (rc == BASE_OK && file < export->file_count && piece->len < size_max) {
         rc = lsmi_runs_read(export->files[file], file, export->tokens, export->token_count,
                             size_max, &place, piece, err);
@@ -165,7 +165,7 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
         place = (struct lsmi_run_position){.key = &key};
     }
     if (rc == BASE_OK && file < export->file_count && encode_cursor(file, &place, next) != BASE_OK)
-        rc = base_err_no_memory(err, "an export");
+        rc = base_err_no_memory(err, "export");
     base_buf_fini(&key);
     release(export);
     return rc;

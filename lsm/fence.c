@@ -518,7 +518,8 @@ static int cut_fence(struct lsm_table *table, struct lsmi_fences *fences, size_t
         rest[count++] = (struct base_key_range){base_key_bound_increment(&cleared->last), all.last};
     fences->items[at] = fences->items[--fences->count];
     if (fences->count + count > LSM_FENCES_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "the table has too many fences to split one");
+        return base_err_set(err, BASE_E_LIMIT,
+                            "cannot split the fence: the table has too many fences");
     for (size_t i = 0; i < count; i++)
         if (lsmi_fences_add(table->store, fences, lsmi_fence_make(table->id, rest[i], 0)) !=
             BASE_OK)
@@ -537,7 +538,8 @@ static int clear_fence(struct lsm_table *table, uint64_t id, const struct base_k
         bool is_pending = find_id(&table->pending, id) < table->pending.count;
         pthread_mutex_unlock(&table->lock);
         return is_pending ? base_err_set(err, BASE_E_BUSY, "its SSTable has not been salvaged yet")
-                          : base_err_set(err, BASE_E_NOTFOUND, "it has changed or is gone");
+                          : base_err_set(err, BASE_E_NOTFOUND,
+                                         "the fence has changed or no longer exists");
     }
     if (lsmi_fences_unite(table, &(struct lsmi_fences){0}, &next) != BASE_OK)
         return base_err_no_memory(err, NULL);

@@ -224,7 +224,7 @@ static int writer_open(struct lsm_table *table, uint64_t partitions, struct base
     params.commitlog_from = from == UINT64_MAX ? f->memtable->log_upto : from;
     params.commitlog_upto = f->memtable->log_upto;
     f->id = params.id;
-    base_trace(store->options.log, "flush of %s: %llu partitions to sstable %llu", desc->desc.name,
+    base_trace(store->options.log, "flushing %s: %llu partitions to SSTable %llu", desc->desc.name,
                (unsigned long long)partitions, (unsigned long long)f->id);
     int rc = lsmi_sst_writer_open(&params, &f->writer, err);
     if (rc == BASE_OK && desc->desc.indexer) {
@@ -458,8 +458,7 @@ static int commit(struct lsm_table *table, struct base_err *err)
             atomic_fetch_add(&store->flushed_bytes, lsmi_sst_info(f->sstable)->file_size);
         atomic_fetch_add(&store->flushes, 1);
         base_trace(store->options.log,
-                   "flushed: sstable %llu, %llu bytes; the log is needed from "
-                   "%llu:%llu",
+                   "flushed SSTable %llu, %llu bytes; the commit log is needed from %llu:%llu",
                    (unsigned long long)f->id,
                    (unsigned long long)(f->sstable ? lsmi_sst_info(f->sstable)->file_size : 0),
                    (unsigned long long)(low >> 32), (unsigned long long)(uint32_t)low);

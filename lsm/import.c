@@ -46,14 +46,14 @@ int lsm_import_open(struct lsm_store *store, struct base_uuid table_id,
     struct lsm_table *table = lsmi_table_acquire(store, table_id);
     *number = 0;
     if (!table)
-        return base_err_set(err, BASE_E_NOTFOUND, "an import: there is no such table here");
+        return base_err_set(err, BASE_E_NOTFOUND, "import: no such table on this node");
     struct lsmi_import *import = calloc(1, sizeof *import);
     if (import)
         import->tokens = malloc((count + 1) * sizeof *tokens);
     if (!import || !import->tokens) {
         free(import);
         lsmi_table_release(table);
-        return base_err_no_memory(err, "an import");
+        return base_err_no_memory(err, "import");
     }
     memcpy(import->tokens, tokens, count * sizeof *tokens);
     import->token_count = count;
@@ -84,7 +84,8 @@ static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
     struct lsmi_import *import = *find_link(store, number);
     pthread_mutex_unlock(&store->transfers_lock);
     if (!import)
-        base_err_set(err, BASE_E_NOTFOUND, "there is no import %llu", (unsigned long long)number);
+        base_err_set(err, BASE_E_NOTFOUND, "import %llu does not exist",
+                     (unsigned long long)number);
     return import;
 }
 
@@ -121,7 +122,7 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
     int rc = base_array_reserve((void **)&import->sstables, &import->cap, import->count + 1,
                                 sizeof(struct lsm_sstable *));
     if (rc != BASE_OK)
-        return base_err_no_memory(err, "an import");
+        return base_err_no_memory(err, "import");
     rc = lsmi_sst_writer_finish(import->writer, &info, err);
     if (rc != BASE_OK)
         return rc;
@@ -154,11 +155,12 @@ int lsm_import_take(struct lsm_store *store, uint64_t number, struct base_slice 
     struct lsmi_import *import = get_import(store, number, err);
     if (!import)
         return BASE_E_NOTFOUND;
-    int rc = import->failed ? base_err_set(err, BASE_E_INVALID, "the import has failed before")
-                            : import_piece(import, piece, err);
+    int rc = import->failed
+                 ? base_err_set(err, BASE_E_INVALID, "cannot continue after an earlier error")
+                 : import_piece(import, piece, err);
     import->failed |= rc != BASE_OK;
     lsmi_space_note_job_error(store, rc, err);
-    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "an import");
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "import");
 }
 
 /* Committing. */
@@ -214,7 +216,7 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
         rc = edit_make(import, &edit);
         import->named |= rc == BASE_OK;
         rc = rc == BASE_OK ? lsmi_manifest_commit(&store->manifest, base_buf_view(&edit), err)
-                           : base_err_no_memory(err, "an import");
+                           : base_err_no_memory(err, "import");
     } /* else an earlier attempt committed the edit but could not allocate the version */
     base_buf_fini(&edit);
     if (rc != BASE_OK)
@@ -227,7 +229,7 @@ static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
         pthread_mutex_unlock(&table->lock);
     }
     lsmi_unlock_exclusive(store);
-    return next ? BASE_OK : base_err_no_memory(err, "an import");
+    return next ? BASE_OK : base_err_no_memory(err, "import");
 }
 
 int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
@@ -237,8 +239,9 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
     struct lsmi_version *old = NULL;
     if (!import)
         return BASE_E_NOTFOUND;
-    int rc = import->failed ? base_err_set(err, BASE_E_INVALID, "the import has failed before")
-                            : end_file(import, err);
+    int rc = import->failed
+                 ? base_err_set(err, BASE_E_INVALID, "cannot commit after an earlier error")
+                 : end_file(import, err);
     import->failed |= rc != BASE_OK;
     if (rc == BASE_OK && import->count) {
         pthread_mutex_lock(&store->manifest_lock);
@@ -251,9 +254,9 @@ int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64_t epoch,
         lsmi_version_release(old);
     }
     if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "an import");
+        return base_err_wrap(err, rc, "import");
     lsmi_space_note_success(store, false);
-    base_trace(store->options.log, "imported %zu sstables", import->count);
+    base_trace(store->options.log, "imported %zu SSTables", import->count);
     struct lsm_table *table = import->table;
     if (import->count) {
         lsmi_compact_poke(table);

@@ -246,8 +246,8 @@ static int clean_one(void *ctx, const char *name)
     lsmi_index_path(dir, sstable_id, index_id, path, sizeof path);
     c->rc = base_fs_remove(c->store->options.fs, path, c->err);
     if (c->rc == BASE_OK)
-        base_logf(c->store->options.log, BASE_LOG_INFO, "removed %s, of an index that was dropped",
-                  path);
+        base_logf(c->store->options.log, BASE_LOG_INFO,
+                  "removed %s, which belonged to a dropped index", path);
     return c->rc != BASE_OK;
 }
 

@@ -628,8 +628,7 @@ static int current_read(struct lsmi_manifest *m, uint64_t *number, struct base_e
     *number = ok ? n : 0;
     return ok ? BASE_OK
               : base_err_set(err, BASE_E_CORRUPT,
-                             "%s: damaged: restore it, or rebuild this node "
-                             "from its replicas",
+                             "%s is corrupt; restore it, or rebuild this node from its replicas",
                              path);
 }
 
@@ -675,11 +674,12 @@ static int load(struct lsmi_manifest *m, const char *path, struct base_slice byt
 {
     if (bytes.len < FIRST || base_get_le64(bytes.data) != MAGIC ||
         !is_header_valid(bytes, m->number))
-        return base_err_set(err, BASE_E_CORRUPT, "%s: damaged header at offset 0", path);
+        return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt header at offset 0", path);
     uint32_t version = base_get_le32(bytes.data + 8);
     if (version < VERSION_MIN || version > VERSION || base_get_le32(bytes.data + 12) != FIRST)
-        return base_err_set(err, BASE_E_VERSION, "%s: format version %u; this program knows %d",
-                            path, version, VERSION);
+        return base_err_set(err, BASE_E_VERSION,
+                            "%s: unsupported format version %u (latest supported: %d)", path,
+                            version, VERSION);
     m->seed = base_checksum_seeded(&m->number, sizeof m->number, base_get_le64(bytes.data + 16));
     uint64_t offset = FIRST, edits_end = FIRST, synced = 0;
     for (;;) {
@@ -700,8 +700,7 @@ static int load(struct lsmi_manifest *m, const char *path, struct base_slice byt
             if (rc != BASE_OK)
                 return base_err_set(err, rc, "%s: out of memory", path);
             if (!apply(m, record.payload))
-                return base_err_set(err, BASE_E_CORRUPT,
-                                    "%s: an edit at offset %llu makes no sense", path,
+                return base_err_set(err, BASE_E_CORRUPT, "%s: invalid edit at offset %llu", path,
                                     (unsigned long long)offset);
         }
         offset += size;
@@ -709,8 +708,8 @@ static int load(struct lsmi_manifest *m, const char *path, struct base_slice byt
     /* The first edit was synced before CURRENT named the file: it cannot be torn. */
     if (offset == FIRST || synced_beyond(bytes, m->seed, offset))
         return base_err_set(err, BASE_E_CORRUPT,
-                            "%s: damaged edit at offset %llu: restore the file, or rebuild "
-                            "this node from its replicas",
+                            "%s: corrupt edit at offset %llu; restore the file, or rebuild this "
+                            "node from its replicas",
                             path, (unsigned long long)offset);
     m->offset = m->live_size = offset;
     m->synced = synced; /* the last mark itself may not be durable */
@@ -732,7 +731,7 @@ static int load_current(struct lsmi_manifest *m, struct base_err *err)
     file_path(m, m->number, path);
     rc = read_whole(m->fs, path, &data, &len, err);
     if (rc == BASE_E_NOTFOUND)
-        rc = base_err_set(err, BASE_E_CORRUPT, "%s, which CURRENT names, is missing", path);
+        rc = base_err_set(err, BASE_E_CORRUPT, "%s is referenced by CURRENT but is missing", path);
     if (rc == BASE_OK)
         rc = load(m, path, base_slice(data, len), err);
     m->loaded_size = len;

@@ -316,7 +316,8 @@ static void flush_if_large(struct lsm_table *table)
     lsmi_version_release(view);
     if (size > store->options.memtable_size_max / FLUSH_SHARE &&
         lsm_flush(store, table, NULL, &err) != BASE_OK)
-        base_trace(store->options.log, "repair: not flushed, so compared again next time: %s",
+        base_trace(store->options.log,
+                   "repair: flush failed, so the next repair will compare the data again: %s",
                    err.text);
 }
 

@@ -241,8 +241,8 @@ static void log_loss(struct lsm_table *table, const struct lsm_fence *fence)
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     base_logf(table->store->options.log, BASE_LOG_WARN,
-              "scrub of %s: data of the tokens %" PRId64 " to %" PRId64
-              " was lost, and deleted rows may return there",
+              "scrub of %s: data in tokens %" PRId64 " to %" PRId64
+              " was lost, and deleted rows in that range may reappear",
               desc->desc.name, fence->first, fence->last);
     lsmi_desc_release(desc);
 }
@@ -337,7 +337,7 @@ static bool advance_scrubber(struct scrubber *s, uint64_t now_ns)
     if (!s->pass.end_id)
         limit_pass(&s->pass);
     if (step_pass(&s->pass, &done, &err) != BASE_OK) {
-        base_logf(store->options.log, BASE_LOG_WARN, "the scrubber skips a file: %s", err.text);
+        base_logf(store->options.log, BASE_LOG_WARN, "the scrubber skipped a file: %s", err.text);
         release_file(&s->pass);
     }
     uint64_t bytes = s->report.bytes + s->pass.walk.offset;

@@ -170,7 +170,8 @@ static int clean_one(void *ctx, const char *name)
     if (c->rc == BASE_E_NOTFOUND)
         c->rc = BASE_OK;
     if (c->rc == BASE_OK)
-        base_logf(store->options.log, BASE_LOG_INFO, "removed %s, which no manifest names", path);
+        base_logf(store->options.log, BASE_LOG_INFO,
+                  "removed %s, which is not referenced by the manifest", path);
     return c->rc != BASE_OK;
 }
 
@@ -350,7 +351,7 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
     while (base_reader_left(&in)) {
         struct base_mutation m;
         if (!base_mutation_decode(&in, &m))
-            return base_err_set(err, BASE_E_CORRUPT, "a mutation does not decode");
+            return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         struct lsm_table *table = lsmi_table_lookup(store, m.table_id);
         if (!table || position < table->replay_from)
             continue;
@@ -405,7 +406,7 @@ static int drop_undeclared(struct lsm_store *store, struct base_err *err)
 int lsm_replay(struct lsm_store *store, struct base_err *err)
 {
     if (store->replayed)
-        return base_err_set(err, BASE_E_INVALID, "replay: done already");
+        return base_err_set(err, BASE_E_INVALID, "the commit log has already been replayed");
     struct lsmi_log_sink sink = {replay_group, store};
     int rc = lsmi_log_replay(store->log, &sink, err);
     if (rc != BASE_OK)
@@ -559,8 +560,7 @@ static int close_flush(struct lsm_store *store, uint64_t flush_over_bytes, struc
             if (rc != BASE_OK)
                 base_logf(store->options.log, BASE_LOG_WARN, "close: %s", cause.text);
             if (rc != BASE_OK && unlogged && first == BASE_OK)
-                first = base_err_set(err, rc, "writes that were not to be logged are lost: %s",
-                                     cause.text);
+                first = base_err_set(err, rc, "unlogged writes were lost: %s", cause.text);
         }
         lsmi_table_release(tables[i]);
     }

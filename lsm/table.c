@@ -260,7 +260,7 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
             return BASE_OK;
         }
         base_err_set(&cause, BASE_E_CORRUPT,
-                     "%s is another file than the manifest's (id %llu, %llu bytes)", path,
+                     "%s does not match its manifest entry (found id %llu, %llu bytes)", path,
                      (unsigned long long)info->id, (unsigned long long)info->file_size);
         lsmi_sst_release(*out);
     } else if (rc != BASE_E_NOTFOUND && rc != BASE_E_CORRUPT) {
@@ -342,7 +342,8 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
 {
     *out = NULL;
     if (lsm_table_find(store, desc->id))
-        return base_err_set(err, BASE_E_EXISTS, "open table %s: it is open already", desc->name);
+        return base_err_set(err, BASE_E_EXISTS, "open table %s: the table is already open",
+                            desc->name);
     struct lsm_sstable **sstables = NULL;
     size_t n = 0;
     pthread_mutex_lock(&store->manifest_lock);
@@ -409,7 +410,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
 {
     struct lsm_store *store = table->store;
     if (!base_uuid_equal(table->id, desc->id))
-        return base_err_set(err, BASE_E_INVALID, "alter table %s: a different id", desc->name);
+        return base_err_set(err, BASE_E_INVALID, "alter table %s: table id mismatch", desc->name);
     struct lsmi_desc *next = desc_new(desc);
     if (!next)
         return base_err_set(err, BASE_E_NOMEM, "alter table %s: out of memory", desc->name);

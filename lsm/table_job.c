@@ -16,7 +16,7 @@ static void note_failure(struct lsmi_table_job *job, const struct base_err *err)
     base_logf(table->store->options.log, stops ? BASE_LOG_ERROR : BASE_LOG_WARN,
               "%s of %s failed, %s: %s", job->base.name, desc->desc.name,
               stops ? "suspended until the file is repaired and the store is restarted"
-                    : "will be tried again",
+                    : "will retry",
               base_err_text(err));
     lsmi_desc_release(desc);
     /* A failed commit may have reached the disk, so its file must be kept and committed again. */
@@ -180,7 +180,7 @@ int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
             return base_err_set(err, BASE_E_CLOSED, "%s: background work has stopped", name);
         if (wait && wait->keep_going && !wait->keep_going(wait->ctx, now / (double)(target - from)))
             return base_err_set(err, BASE_E_INTERRUPTED,
-                                "%s: interrupted; it goes on in the background", name);
+                                "%s: interrupted; the operation continues in the background", name);
         base_executor_wait(executor, LSMI_WAIT_NS);
     }
 }

@@ -45,7 +45,7 @@ static enum base_step sync_step(struct base_job *job)
     struct base_err err = {0};
     if (lsmi_log_sync(store->log, UINT64_MAX, &err) != BASE_OK)
         base_logf(store->options.log, BASE_LOG_ERROR,
-                  "commit log: sync failed, writing has stopped: %s", err.text);
+                  "commit log: sync failed, writes are stopped: %s", err.text);
     atomic_store(&store->sync_posted, false);
     bool expected = false;
     if (!atomic_load(&store->closing) && lsmi_log_is_dirty(store->log) &&
@@ -134,11 +134,10 @@ static int explain_full(struct lsm_store *store, uint64_t used, struct base_err 
     }
     free(tables);
     if (cause.code == BASE_OK)
-        return base_err_set(err, BASE_E_OVERLOADED,
-                            "memtables hold %llu of %llu bytes and flushing does not "
-                            "keep up; try again later",
-                            (unsigned long long)used,
-                            (unsigned long long)store->options.memtable_size_max);
+        return base_err_set(
+            err, BASE_E_OVERLOADED,
+            "memtables hold %llu of %llu bytes and flushing cannot keep up; try again later",
+            (unsigned long long)used, (unsigned long long)store->options.memtable_size_max);
     return base_err_set(err, cause.code == BASE_E_NOSPACE ? BASE_E_NOSPACE : BASE_E_OVERLOADED,
                         "memtables are full and cannot be flushed: %s", cause.text);
 }
@@ -235,7 +234,7 @@ static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slic
         const uint8_t *start = in.p;
         struct base_mutation m;
         if (!base_mutation_decode(&in, &m) || m.pkey.len <= 8)
-            return base_err_set(err, BASE_E_CORRUPT, "write: mutation %zu does not decode", n);
+            return base_err_set(err, BASE_E_CORRUPT, "write: mutation %zu is malformed", n);
         if (!table || !base_uuid_equal(table->id, m.table_id))
             table = lsmi_table_lookup(store, m.table_id);
         if (!table) {
@@ -260,7 +259,8 @@ static int group_check(struct lsm_store *store, uint64_t epoch, struct base_slic
         }
     }
     if (n == 0 || n != count)
-        return base_err_set(err, BASE_E_INVALID, "write: %zu mutations, %zu announced", n, count);
+        return base_err_set(err, BASE_E_INVALID, "write: found %zu mutations, expected %zu", n,
+                            count);
     return BASE_OK;
 }
 
@@ -415,7 +415,8 @@ static int recover_group(struct lsm_store *store, struct base_slice group, uint6
         defer_group(store, group, position))
         return BASE_OK;
     struct base_err cause = {0};
-    base_err_set(&cause, BASE_E_STOPPED, "a logged group was applied in part (%s)",
+    base_err_set(&cause, BASE_E_STOPPED,
+                 "a write group in the commit log was only partially applied (%s)",
                  base_err_text(err));
     lsmi_log_stop(store->log, &cause);
     base_logf(store->options.log, BASE_LOG_ERROR, "%s", cause.text);
@@ -454,7 +455,8 @@ int lsm_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice grou
     base_err_clear(&own);
     err = err ? err : &own;
     if (BASE_UNLIKELY(!store->replayed))
-        return base_err_set(err, BASE_E_INVALID, "write before replay");
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot write before the commit log has been replayed");
     if (BASE_UNLIKELY(store->options.read_only))
         return base_err_set(err, BASE_E_READONLY, "cannot write: the store is open read-only");
     uint64_t max = store->options.memtable_size_max;

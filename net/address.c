@@ -37,9 +37,9 @@ int net_address_parse(const char *text, char host[64], uint16_t *port, struct ba
     host[len] = 0;
     return BASE_OK;
 bad:
-    return base_err_set(err, BASE_E_INVALID,
-                        "\"%s\" is no address: write HOST:PORT, as 127.0.0.1:7000 or [::1]:7000",
-                        text);
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "invalid address \"%s\": expected HOST:PORT, such as 127.0.0.1:7000 or [::1]:7000", text);
 }
 
 bool net_address_is_loopback(const char *host)

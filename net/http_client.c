@@ -233,7 +233,7 @@ static int translate_result(struct net_http_exchange *x, CURLcode code)
     const char *why = x->message[0] ? x->message : curl_easy_strerror(code);
     if (x->too_large) {
         char text[64];
-        snprintf(text, sizeof text, "the answer is larger than %zu bytes", call->body_size_max);
+        snprintf(text, sizeof text, "the response is larger than %zu bytes", call->body_size_max);
         return fail_call(call, BASE_E_LIMIT, text, &call->error);
     }
     if (neti_transfer_explain_tls_files(code, call->url, &call->tls, &call->error))
@@ -331,7 +331,7 @@ int net_http_client_start(struct net_http_client *client, struct net_http_call *
     client->exchanges = x;
     if (set_options(x) != BASE_OK || neti_transfer_start(client, &x->transfer) != BASE_OK) {
         exchange_free(x);
-        return fail_call(call, BASE_E_INVALID, "libcurl refused the request", err);
+        return fail_call(call, BASE_E_INVALID, "libcurl rejected the request", err);
     }
     return BASE_OK;
 }

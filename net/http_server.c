@@ -315,7 +315,7 @@ static void dispatch_request(struct net_http_request *request)
         base_err_set(&err, BASE_E_UNAUTHORIZED, "%s", request->refused);
         net_http_respond_error(request, &err);
     } else if (request->body_too_large) {
-        base_err_set(&err, BASE_E_LIMIT, "the request's body is larger than %zu bytes",
+        base_err_set(&err, BASE_E_LIMIT, "the request body is larger than %zu bytes",
                      request->body.len_max);
         net_http_respond_error(request, &err);
     } else {
@@ -398,9 +398,11 @@ static int listen_on(const char *host, uint16_t port, int *out, uint16_t *out_po
         int code = errno == EADDRINUSE      ? BASE_E_BUSY
                    : errno == EADDRNOTAVAIL ? BASE_E_CONFIG
                                             : BASE_E_IO;
-        int rc = base_err_set(
-            err, code, "listen on %s:%u: %s%s", host, port, strerror(errno),
-            errno == EADDRINUSE ? " (another node? choose a port with --listen HOST:PORT)" : "");
+        int rc =
+            base_err_set(err, code, "listen on %s:%u: %s%s", host, port, strerror(errno),
+                         errno == EADDRINUSE
+                             ? " (is another node running? Choose a port with --listen HOST:PORT)"
+                             : "");
         close(fd);
         return rc;
     }
@@ -466,7 +468,8 @@ int net_http_server_open(struct net_loop *loop, const struct net_http_server_con
         MHD_OPTION_CONNECTION_TIMEOUT, config->idle_timeout_s, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, server, MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_END);
     if (!server->daemon) {
-        rc = base_err_set(err, BASE_E_IO, "HTTP server on %s:%u: libmicrohttpd refused to start",
+        rc = base_err_set(err, BASE_E_IO,
+                          "cannot start the HTTP server on %s:%u: libmicrohttpd failed to start",
                           config->host, config->port);
         close(fd);
         goto out;
@@ -646,9 +649,10 @@ void net_http_respond_file(struct net_http_request *request, const struct net_ht
                            const char *policy)
 {
     if (!header_list_contains(net_http_header(request, MHD_HTTP_HEADER_ACCEPT_ENCODING), "gzip")) {
-        net_http_respond(request, 406, "text/plain",
-                         BASE_SLICE_LIT("This is for browsers, and compressed: open it in one, or "
-                                        "ask with Accept-Encoding: gzip (curl --compressed).\n"));
+        net_http_respond(
+            request, 406, "text/plain",
+            BASE_SLICE_LIT("This file is only available compressed: open it in a browser, or send "
+                           "Accept-Encoding: gzip (curl --compressed).\n"));
         return;
     }
     bool known =

@@ -67,7 +67,7 @@ int net_open_credential_file(const char *path, FILE **out, struct base_err *err)
     if (*out)
         return BASE_OK;
     const int rc = base_err_set(err, BASE_E_CONFIG, "read %s: %s", path,
-                                is_special ? "it is not a regular file" : strerror(errno));
+                                is_special ? "not a regular file" : strerror(errno));
     if (fd >= 0)
         close(fd);
     return rc;
@@ -84,8 +84,8 @@ static int load(const char *path, gnutls_datum_t *out, struct base_err *err)
     if (rc != BASE_OK)
         return rc;
     if (fstat(fileno(file), &st) != 0 || st.st_size > FILE_SIZE_MAX)
-        rc = base_err_set(err, BASE_E_CONFIG, "read %s: the file must have at most %d bytes", path,
-                          FILE_SIZE_MAX);
+        rc = base_err_set(err, BASE_E_CONFIG, "read %s: the file must not be larger than %d bytes",
+                          path, FILE_SIZE_MAX);
     else if (!(out->data = gnutls_malloc((size_t)st.st_size + 1)))
         rc = base_err_no_memory(err, "TLS");
     else if ((len = read(fileno(file), out->data, (size_t)st.st_size)) < 0)
@@ -199,7 +199,7 @@ static int read_chain(struct certificates *c, const char *path, struct base_err 
     int code = gnutls_pcert_list_import_x509_raw(c->chain, &count, &pem, GNUTLS_X509_FMT_PEM, 0);
     gnutls_free(pem.data);
     if (code != 0)
-        return base_err_set(err, BASE_E_CONFIG, "%s: no certificates in PEM: %s", path,
+        return base_err_set(err, BASE_E_CONFIG, "%s: no PEM certificates found: %s", path,
                             gnutls_strerror(code));
     c->chain_len = count;
     return BASE_OK;
@@ -220,7 +220,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     gnutls_memset(pem.data, 0, pem.size);
     gnutls_free(pem.data);
     if (code != 0)
-        return base_err_set(err, BASE_E_CONFIG, "%s: no private key in PEM: %s", path,
+        return base_err_set(err, BASE_E_CONFIG, "%s: no PEM private key found: %s", path,
                             gnutls_strerror(code));
     gnutls_pubkey_t public_key;
     if (gnutls_pubkey_init(&public_key) != 0)
@@ -235,7 +235,8 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     if (code != 0)
         return base_err_set(err, BASE_E_CONFIG, "%s: %s", path, gnutls_strerror(code));
     if (lens[0] != lens[1] || memcmp(ids[0], ids[1], lens[0]) != 0)
-        return base_err_set(err, BASE_E_CONFIG, "%s is not the key of the certificate in %s", path,
+        return base_err_set(err, BASE_E_CONFIG,
+                            "private key %s does not match the certificate in %s", path,
                             chain_path);
     return BASE_OK;
 }
@@ -251,7 +252,7 @@ static int read_ca(struct certificates *c, const char *path, struct base_err *er
         code = gnutls_x509_trust_list_add_trust_mem(c->ca, &pem, NULL, GNUTLS_X509_FMT_PEM, 0, 0);
     gnutls_free(pem.data);
     if (code <= 0)
-        return base_err_set(err, BASE_E_CONFIG, "%s: no certificates in PEM%s%s", path,
+        return base_err_set(err, BASE_E_CONFIG, "%s: no PEM certificates found%s%s", path,
                             code ? ": " : "", code ? gnutls_strerror(code) : "");
     return BASE_OK;
 }
@@ -325,7 +326,7 @@ int neti_tls_open(const struct net_tls_config *config, struct net_tls **out, str
     if (config->require_client_auth && !config->ca)
         return base_err_set(
             err, BASE_E_CONFIG,
-            "require_client_auth needs the ca that vouches for the peers' certificates");
+            "require_client_auth requires a CA file to verify the peers' certificates");
     struct net_tls *tls = calloc(1, sizeof *tls);
     if (!tls)
         return base_err_no_memory(err, "TLS");

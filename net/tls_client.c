@@ -56,8 +56,8 @@ static int load_credentials(struct net_tls_client *c, const struct net_tls_confi
     int code = ca ? gnutls_certificate_set_x509_trust_file(c->credentials, ca, GNUTLS_X509_FMT_PEM)
                   : gnutls_certificate_set_x509_system_trust(c->credentials);
     if (code < 0 || (ca && code == 0))
-        return base_err_set(err, BASE_E_CONFIG, "%s: no certificates in PEM%s%s",
-                            ca ? ca : "the system's authorities", code ? ": " : "",
+        return base_err_set(err, BASE_E_CONFIG, "%s: no PEM certificates found%s%s",
+                            ca ? ca : "system trust store", code ? ": " : "",
                             code ? gnutls_strerror(code) : "");
     if (!config->certificate)
         return BASE_OK;
@@ -136,7 +136,8 @@ int net_tls_client_handshake(struct net_tls_client *c, struct base_err *err)
     if (code == GNUTLS_E_AGAIN || code == GNUTLS_E_INTERRUPTED)
         return BASE_E_BUSY;
     if (is_refused(c, code))
-        return base_err_set(err, BASE_E_UNAUTHORIZED, "TLS: it wants a certificate that it trusts");
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "TLS: the server requires a trusted client certificate");
     if (code != GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR && code != GNUTLS_E_CERTIFICATE_ERROR)
         return base_err_set(err, BASE_E_IO, "TLS: %s", gnutls_strerror(code));
     gnutls_datum_t why = {0};

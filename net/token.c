@@ -58,9 +58,10 @@ static int read_private(const char *path, char *text, size_t size, struct base_e
     int rc = BASE_OK;
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || (st.st_mode & 077) != 0 ||
         (st.st_uid != geteuid() && geteuid() != 0))
-        rc = base_err_set(
-            err, BASE_E_UNAUTHORIZED,
-            "%s must be a regular file of yours that nobody else can read: chmod 600 it", path);
+        rc = base_err_set(err, BASE_E_UNAUTHORIZED,
+                          "%s must be a regular file that is owned by you and not accessible to "
+                          "other users; run chmod 600 on it",
+                          path);
     else if ((n = read(fd, text, size - 1)) < 0)
         rc = base_err_set(err, BASE_E_IO, "read %s: %s", path, strerror(errno));
     close(fd);
@@ -81,8 +82,8 @@ int net_token_read(const char *path, char token[NET_TOKEN_LEN + 1], struct base_
     if (strlen(text) != NET_TOKEN_LEN)
         return base_err_set(
             err, BASE_E_CORRUPT,
-            "%s does not hold a token (%d characters); remove it and restart the node", path,
-            NET_TOKEN_LEN);
+            "%s does not contain a valid token (%d characters); remove it and restart the node",
+            path, NET_TOKEN_LEN);
     memcpy(token, text, NET_TOKEN_LEN + 1);
     return BASE_OK;
 }
@@ -93,17 +94,19 @@ static int take_secret(const char *path, const char *line, size_t len, struct ne
     size_t at = 0;
     for (size_t i = 0; i < len; i++)
         if ((unsigned char)line[i] < 0x20)
-            return base_err_set(err, BASE_E_CONFIG, "%s: a secret is text: byte %zu is %#x", path,
-                                i, (unsigned char)line[i]);
+            return base_err_set(err, BASE_E_CONFIG,
+                                "%s: a secret must be text, but byte %zu is %#x", path, i,
+                                (unsigned char)line[i]);
     if (len < NET_SECRET_LEN_MIN || len > NET_SECRET_LEN_MAX)
-        return base_err_set(
-            err, BASE_E_CONFIG,
-            "%s: a secret has %d to %d bytes (as of: head -c 32 /dev/urandom | base64)", path,
-            NET_SECRET_LEN_MIN, NET_SECRET_LEN_MAX);
+        return base_err_set(err, BASE_E_CONFIG,
+                            "%s: a secret must be %d to %d bytes long (generate one with: head -c "
+                            "32 /dev/urandom | base64)",
+                            path, NET_SECRET_LEN_MIN, NET_SECRET_LEN_MAX);
     while (at < NET_SECRETS && out->len[at])
         at++;
     if (at == NET_SECRETS)
-        return base_err_set(err, BASE_E_CONFIG, "%s: more than %d secrets", path, NET_SECRETS);
+        return base_err_set(err, BASE_E_CONFIG, "%s: too many secrets (limit %d)", path,
+                            NET_SECRETS);
     memcpy(out->text[at], line, len);
     out->len[at] = len;
     return BASE_OK;
@@ -203,7 +206,7 @@ static int record_path(const char *host, uint16_t port, bool make, char path[PAT
     else
         return base_err_set(err, BASE_E_NOTFOUND, "neither XDG_STATE_HOME nor HOME is set");
     if (n < 0 || n > PATH_LEN_MAX - 200)
-        return base_err_set(err, BASE_E_LIMIT, "the state directory's name is too long");
+        return base_err_set(err, BASE_E_LIMIT, "the path of the state directory is too long");
     size_t root = (size_t)n;
     snprintf(path + root, PATH_LEN_MAX - root, "/ringlet/nodes");
     for (char *slash = path + 1; make && *slash; slash++) {
@@ -214,7 +217,7 @@ static int record_path(const char *host, uint16_t port, bool make, char path[PAT
         }
     }
     if (make && mkdir(path, 0700) != 0 && errno != EEXIST)
-        return base_err_errno(err, "make", path);
+        return base_err_errno(err, "create", path);
     size_t used = strlen(path);
     /* A node configured to listen on localhost listens on 127.0.0.1. */
     snprintf(path + used, PATH_LEN_MAX - used, "/%s:%u",
@@ -245,12 +248,11 @@ int net_token_find(const char *host, uint16_t port, char token[NET_TOKEN_LEN + 1
     if (rc == BASE_OK)
         rc = net_token_read(file, token, err);
     if (rc == BASE_E_NOTFOUND)
-        return base_err_set(
-            err, rc,
-            "no token is known for %s:%u: is its node running as this user? Otherwise name the "
-            "file with the cluster secret: --secret-file, or ringlet_connect(URL, "
-            "'secret_file=PATH')",
-            host, port);
+        return base_err_set(err, rc,
+                            "no token found for %s:%u: check that the node is running as this "
+                            "user, or specify the file that holds the cluster secret with "
+                            "--secret-file or ringlet_connect(URL, 'secret_file=PATH')",
+                            host, port);
     return rc;
 }
 

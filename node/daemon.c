@@ -44,7 +44,7 @@ static int catch_signals(struct daemon *d, struct base_err *err)
     d->signals.ready = on_signal;
     d->signals.fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     if (d->signals.fd < 0)
-        return base_err_set(err, BASE_E_IO, "signals: %s", strerror(errno));
+        return base_err_set(err, BASE_E_IO, "cannot set up signal handling: %s", strerror(errno));
     return net_loop_watch(d->loop, &d->signals, NET_READABLE, err);
 }
 
@@ -61,7 +61,7 @@ static void on_stage(void *ctx, int stage)
 {
     struct daemon *d = ctx;
     if (stage == REPL_JOINING)
-        nodei_notify_supervisor("STATUS=joining: serves when its rows are here");
+        nodei_notify_supervisor("STATUS=joining: will serve requests when bootstrap completes");
     if (stage == REPL_MEMBER && !d->was_ready) {
         d->was_ready = true;
         net_loop_post(d->loop, &d->ready);

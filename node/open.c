@@ -70,10 +70,10 @@ static int claim_directory(struct node *node, struct base_err *err)
     if (rc != BASE_OK || c.is_ours)
         return rc;
     if (c.has_foreign)
-        return base_err_set(
-            err, BASE_E_CONFIG,
-            "directory %s is no data directory but holds \"%s\": name a new or an empty one",
-            node->dir, c.foreign);
+        return base_err_set(err, BASE_E_CONFIG,
+                            "directory %s is not a data directory and contains \"%s\"; specify a "
+                            "new or empty directory",
+                            node->dir, c.foreign);
     int fd;
     rc = nodei_open_directory(node->dir, O_RDONLY, &fd, err);
     if (rc != BASE_OK)
@@ -81,7 +81,8 @@ static int claim_directory(struct node *node, struct base_err *err)
     if (fchmod(fd, 0700) != 0) {
         char text[128];
         int errnum = errno;
-        rc = base_err_set(err, base_err_from_errno(errnum), "make %s private: %s", node->dir,
+        rc = base_err_set(err, base_err_from_errno(errnum),
+                          "cannot restrict the permissions of %s: %s", node->dir,
                           strerror_r(errnum, text, sizeof text));
     }
     close(fd);

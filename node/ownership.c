@@ -78,8 +78,8 @@ static int check_catalog_is_new(const struct node *node, struct base_err *err)
         return BASE_OK;
     return base_err_set(
         err, BASE_E_CORRUPT,
-        "catalog/data.mdb is missing or empty, though store/ holds data: " NODEI_CATALOG_REMEDY
-        "; or remove store/ to begin without the data");
+        "catalog/data.mdb is missing or empty, but store/ contains data: " NODEI_CATALOG_REMEDY
+        "; or remove store/ to start without the data");
 }
 
 /* Loads and checks the node's identity, or generates it on the first start, and durably increments
@@ -106,7 +106,7 @@ static int load_identity(struct node *node, struct base_err *err)
     memcpy(node->settings.cluster_name, id->cluster_name, sizeof id->cluster_name);
     id->generation++;
     rc = cat_identity_put(node->catalog, id, err);
-    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "count this start");
+    return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "save the node's generation number");
 }
 
 /* Store. */
@@ -152,8 +152,8 @@ static int check_standalone(struct node *node, struct base_err *err)
         return BASE_OK;
     return base_err_set(
         err, BASE_E_CONFIG,
-        "this is the directory of a member of cluster \"%s\" (%zu members): open it as one, "
-        "ringlet_open(DIR, 'listen=HOST:PORT', 'seeds=…') or ringlet node",
+        "the directory belongs to a member of cluster \"%s\" (%zu members) and cannot be opened "
+        "standalone; use ringlet_open(DIR, 'listen=HOST:PORT', 'seeds=…') or `ringlet node`",
         node->identity.cluster_name, members);
 }
 
@@ -309,10 +309,11 @@ static int check_nothing_withheld(const struct node *node, struct base_err *err)
 {
     if (!node->settings.withheld[0])
         return BASE_OK;
-    return base_err_set(err, BASE_E_CONFIG,
-                        "ringlet.yaml sets %s, which needs a trusted directory; remove the option, "
-                        "or reconnect and run SELECT ringlet_open('%s') before the first query",
-                        node->settings.withheld, node->dir);
+    return base_err_set(
+        err, BASE_E_CONFIG,
+        "ringlet.yaml sets %s, which requires a trusted directory; remove the option, or reconnect "
+        "and run SELECT ringlet_open('%s') before the first query",
+        node->settings.withheld, node->dir);
 }
 
 /* Opens the directory as its owner and starts serving. The caller has acquired the lock. */

@@ -23,7 +23,7 @@
 #define BEHIND_MAX 4096 /* limit on requests that wait in `behind`; more fail with OVERLOADED */
 
 static const char unknown_text[] =
-    "the message holds item %u, which this node does not know: upgrade it";
+    "the message contains item %u, which this node does not support; upgrade this node";
 
 /* Returns true for the verbs that only carry addresses. Nodes still exchange these after their
  * metadata logs have diverged. */
@@ -148,7 +148,8 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
     if (in->message.unknown)
         snprintf(text, sizeof text, unknown_text, in->message.unknown);
     else
-        snprintf(text, sizeof text, "this node does not know message %u: upgrade it", verb);
+        snprintf(text, sizeof text, "this node does not support message type %u; upgrade this node",
+                 verb);
     if (verb < BASE_COUNT(verbs) && verbs[verb].subsystem && !in->message.unknown)
         verbs[verb].subsystem->handle(repl, in);
     else
@@ -245,7 +246,7 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
         repli_drop(repl, in);
     } else if (later && behind_count(repl) >= BEHIND_MAX) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
-                            "too many requests wait for the metadata log");
+                            "too many requests are waiting for the metadata log");
     } else if (later) {
         struct base_uuid sender = in->message.sender;
         uint64_t epoch = in->message.epoch;

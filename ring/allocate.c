@@ -502,13 +502,13 @@ int ring_allocate(const struct ring_state *state, struct base_slice dc, struct b
         !ringi_name_valid(rack))
         return base_err_set(
             err, BASE_E_INVALID,
-            "tokens: %zu tokens under replication factor %u in data centre \"%.*s\" "
-            "cannot be allocated",
-            count, rf, BASE_SLICE_ARG(dc));
+            "cannot allocate %zu tokens with replication factor %u in data centre \"%.*s\"", count,
+            rf, BASE_SLICE_ARG(dc));
     if (state->member_count >= RING_MEMBERS_MAX)
-        return base_err_set(err, BASE_E_LIMIT,
-                            "tokens: the cluster has %d members: more are not possible",
-                            RING_MEMBERS_MAX);
+        return base_err_set(
+            err, BASE_E_LIMIT,
+            "cannot allocate tokens: the cluster already has the maximum of %d members",
+            RING_MEMBERS_MAX);
     for (size_t i = 0; i < state->member_count; i++)
         if (has_tokens_in_dc(&state->members[i], dc)) {
             members++;

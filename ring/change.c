@@ -57,19 +57,19 @@ static const char *change_fault(const struct ring_change *c)
     if (parts & PLACE && !ring_address_is_valid(c->address))
         return "the address is not HOST:PORT";
     if (parts & PLACE && (!ringi_name_valid(c->dc) || !ringi_name_valid(c->rack)))
-        return "the data centre or rack has no name, or an odd one";
+        return "the data centre or rack name is empty or invalid";
     if (parts & TOKENS && !ringi_tokens_valid(c->tokens, c->token_count))
-        return "the tokens are none, too many, or out of order";
+        return "the token list is empty, too long or unsorted";
     if (parts & CLUSTER &&
         (ringi_uuid_is_zero(c->cluster_id) || !ringi_cluster_name_valid(c->cluster_name)))
         return "the cluster has no id or no name";
     if (parts & OTHER && ringi_uuid_is_zero(c->other))
-        return "the host that is replaced has no id";
+        return "the id of the replaced host is zero";
     if (parts & REPAIR && !ringi_time_valid(c->repaired_s))
-        return "the time of the repair is none";
+        return "invalid repair time";
     if (parts & LOST && !ringi_lost_valid(c))
-        return "who is lost is nobody, or out of order";
-    return parts & SPANS && !spans_valid(c) ? "its ranges are none, or out of order" : NULL;
+        return "the list of lost members is empty, unsorted or invalid";
+    return parts & SPANS && !spans_valid(c) ? "the range list is empty or unsorted" : NULL;
 }
 
 /* Encoding and decoding. */
@@ -208,9 +208,10 @@ int ring_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     if (rc == BASE_E_NOMEM)
         base_err_set(err, rc, "topology change: out of memory");
     else if (rc == BASE_E_VERSION)
-        base_err_set(err, rc, "topology change: made by a later version: upgrade this node");
+        base_err_set(err, rc, "topology change: written by a newer release; upgrade this node");
     else if (rc != BASE_OK)
-        base_err_set(err, rc, "topology change: the bytes are none of version %d", VERSION);
+        base_err_set(err, rc, "topology change: malformed data (expected format version %d)",
+                     VERSION);
     else if (change_fault(out))
         rc = base_err_set(err, BASE_E_CORRUPT, "topology change: %s", change_fault(out));
     if (rc != BASE_OK)
@@ -229,7 +230,7 @@ static int may_form(const struct ring_state *state, struct base_err *err)
 {
     return state->member_count == 0
                ? BASE_OK
-               : base_err_set(err, BASE_E_EXISTS, "the cluster \"%.*s\" is there already",
+               : base_err_set(err, BASE_E_EXISTS, "cluster \"%.*s\" has already been formed",
                               BASE_SLICE_ARG(state->cluster_name));
 }
 
@@ -241,7 +242,7 @@ static int address_is_free(const struct ring_state *state, struct base_slice add
     if (other < 0 || other == member)
         return BASE_OK;
     base_uuid_print(state->members[other].host_id, text);
-    return base_err_set(err, BASE_E_EXISTS, "address %.*s is that of member %s",
+    return base_err_set(err, BASE_E_EXISTS, "address %.*s is already used by member %s",
                         BASE_SLICE_ARG(address), text);
 }
 
@@ -253,7 +254,7 @@ static int find_member(const struct ring_state *state, struct base_uuid host_id,
     if (*member >= 0)
         return BASE_OK;
     base_uuid_print(host_id, text);
-    return base_err_set(err, BASE_E_NOTFOUND, "host %s is no member", text);
+    return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member", text);
 }
 
 static uint8_t version_of(const struct ring_change *c)
@@ -271,10 +272,10 @@ static int check_cluster_version(const struct ring_state *state, const struct ri
     if (version_of(c) >= needed)
         return BASE_OK;
     base_uuid_print(c->host_id, text);
-    return base_err_set(err, BASE_E_VERSION,
-                        "host %s speaks version %u of messages, the cluster's members all speak "
-                        "%u and use it: upgrade that host",
-                        text, version_of(c), needed);
+    return base_err_set(
+        err, BASE_E_VERSION,
+        "host %s supports message version %u, but the cluster uses version %u; upgrade that host",
+        text, version_of(c), needed);
 }
 
 /* Checks that a NORMAL member other than `member` remains, to serve as a voter. */
@@ -283,7 +284,7 @@ static int check_not_last_member(const struct ring_state *state, int member, str
     for (size_t i = 0; i < state->member_count; i++)
         if ((int)i != member && state->members[i].state == RING_MEMBER_NORMAL)
             return BASE_OK;
-    return base_err_set(err, BASE_E_INVALID, "it is the last member: the cluster would be gone");
+    return base_err_set(err, BASE_E_INVALID, "cannot remove the last member of the cluster");
 }
 
 /* Checks the preconditions of JOIN and REPLACE. */
@@ -296,7 +297,7 @@ static int may_join(const struct ring_state *state, const struct ring_change *c,
         return base_err_set(err, BASE_E_INVALID, "there is no cluster to join");
     base_uuid_print(c->host_id, text);
     if (ring_member_find(state, c->host_id) >= 0)
-        return base_err_set(err, BASE_E_EXISTS, "host %s is a member already", text);
+        return base_err_set(err, BASE_E_EXISTS, "host %s is already a member", text);
     int rc = check_cluster_version(state, c, err);
     if (rc == BASE_OK && c->kind == RING_CHANGE_REPLACE)
         rc = find_member(state, c->other, &other, err);
@@ -307,17 +308,18 @@ static int may_join(const struct ring_state *state, const struct ring_change *c,
     if (other >= 0 && state->members[other].state != RING_MEMBER_NORMAL &&
         !state->members[other].left_out)
         return base_err_set(
-            err, BASE_E_INVALID, "the member that is to be replaced is %s: remove it, and join",
+            err, BASE_E_INVALID,
+            "cannot replace a member that is %s; remove it, then join as a new node",
             state->members[other].state == RING_MEMBER_JOINING ? "joining" : "leaving");
     if (other >= 0 && (rc = check_not_last_member(state, other, err)) != BASE_OK)
         return rc;
     if (state->member_count >= RING_MEMBERS_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "the cluster has %d members: more are not possible",
+        return base_err_set(err, BASE_E_LIMIT, "the cluster already has the maximum of %d members",
                             RING_MEMBERS_MAX);
     for (size_t i = 0; i < c->token_count; i++)
         if (state->ring_count &&
             ring_lookup(state->ring, state->ring_count, c->tokens[i])->token == c->tokens[i])
-            return base_err_set(err, BASE_E_EXISTS, "token %lld is another member's",
+            return base_err_set(err, BASE_E_EXISTS, "token %lld belongs to another member",
                                 (long long)c->tokens[i]);
     return BASE_OK;
 }
@@ -331,7 +333,7 @@ static int may_leave(const struct ring_state *state, const struct ring_change *c
     if (rc != BASE_OK)
         return rc;
     if (c->kind == RING_CHANGE_LEAVE && state->members[member].state == RING_MEMBER_LEAVING)
-        return base_err_set(err, BASE_E_EXISTS, "the member is leaving already");
+        return base_err_set(err, BASE_E_EXISTS, "the member is already leaving");
     return check_not_last_member(state, member, err);
 }
 
@@ -350,12 +352,12 @@ static int may_change_address(const struct ring_state *state, const struct ring_
     const struct ring_member *m = &state->members[member];
     base_uuid_print(c->host_id, text);
     if (!base_slice_equal(m->dc, c->dc) || !base_slice_equal(m->rack, c->rack))
-        return base_err_set(err, BASE_E_INVALID,
-                            "host %s owns rows as a member of data centre %.*s, rack %.*s, and "
-                            "cannot call itself one of %.*s, "
-                            "rack %.*s: take the old names, or join as a new node",
-                            text, BASE_SLICE_ARG(m->dc), BASE_SLICE_ARG(m->rack),
-                            BASE_SLICE_ARG(c->dc), BASE_SLICE_ARG(c->rack));
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "cannot move host %s, which owns data, from data centre %.*s, rack %.*s to data centre "
+            "%.*s, rack %.*s; restore the old names, or join as a new node",
+            text, BASE_SLICE_ARG(m->dc), BASE_SLICE_ARG(m->rack), BASE_SLICE_ARG(c->dc),
+            BASE_SLICE_ARG(c->rack));
     return BASE_OK;
 }
 
@@ -365,9 +367,9 @@ static int may_record_repair(const struct ring_state *state, const struct ring_c
     int member;
     int rc = find_member(state, c->host_id, &member, err);
     if (rc == BASE_OK && c->since > state->epoch)
-        return base_err_set(err, BASE_E_INVALID, "a repair that has not begun");
+        return base_err_set(err, BASE_E_INVALID, "the repair's start epoch is in the future");
     if (rc == BASE_OK && (c->since < state->fence || !ring_is_stable(state)))
-        return base_err_set(err, BASE_E_BUSY, "owners have changed since the repair began");
+        return base_err_set(err, BASE_E_BUSY, "range ownership has changed since the repair began");
     return rc;
 }
 
@@ -381,12 +383,13 @@ static int may_exclude(const struct ring_state *state, const struct ring_change 
     if (rc != BASE_OK)
         return rc;
     if (state->members[member].left_out)
-        return base_err_set(err, BASE_E_EXISTS, "the member is left out already");
+        return base_err_set(err, BASE_E_EXISTS, "the member is already excluded from repair");
     if (state->members[member].state != RING_MEMBER_NORMAL)
-        return base_err_set(err, BASE_E_INVALID, "the member is joining or leaving: removenode");
+        return base_err_set(err, BASE_E_INVALID,
+                            "the member is joining or leaving; use removenode");
     const char *need =
         c->kind == RING_CHANGE_REBUILD ? NULL : ringi_exclusion_blocker(state, (uint16_t)member);
-    return need ? base_err_set(err, BASE_E_BUSY, "%s. Start it again, or removenode", need)
+    return need ? base_err_set(err, BASE_E_BUSY, "%s; restart it, or use removenode", need)
                 : BASE_OK;
 }
 
@@ -401,7 +404,9 @@ static int may_vote(const struct ring_state *state, const struct ring_change *c,
         return rc;
     if (!state->members[other].voter || state->members[member].voter ||
         state->members[member].state != RING_MEMBER_NORMAL)
-        return base_err_set(err, BASE_E_INVALID, "the one does not vote, or the other cannot");
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot replace the voter: the old member is not a voter, or the new "
+                            "member is not eligible");
     return BASE_OK;
 }
 
@@ -409,7 +414,7 @@ static int may_apply(const struct ring_state *state, const struct ring_change *c
                      struct base_err *err)
 {
     int member;
-    const char *fault = is_kind(c->kind) ? change_fault(c) : "its kind is none";
+    const char *fault = is_kind(c->kind) ? change_fault(c) : "unknown change type";
     if (fault)
         return base_err_set(err, BASE_E_INVALID, "topology change: %s", fault);
     switch (c->kind) {
@@ -436,7 +441,7 @@ static int may_apply(const struct ring_state *state, const struct ring_change *c
     case RING_CHANGE_REBUILD:
         return may_exclude(state, c, err);
     }
-    return base_err_set(err, BASE_E_INVALID, "topology change: its kind is none");
+    return base_err_set(err, BASE_E_INVALID, "topology change: unknown change type");
 }
 
 /* Building the new snapshot. */

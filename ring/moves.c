@@ -86,12 +86,12 @@ const char *ringi_exclusion_blocker(const struct ring_state *state, uint16_t mem
             const struct ring_move *move = &state->moves[g].moves[i];
             bool mine = ring_set_has(&move->from, member);
             if (mine && move->from.count == 1 && move->lacking.count)
-                return "it is the only source of rows that are still being streamed";
+                return "the member is the only source of rows that are still being streamed";
             for (uint16_t k = 0; k < move->lacking.count; k++)
                 if (state->members[move->lacking.members[k]].left_out &&
                     (mine || ring_set_has(&move->to, member)))
-                    return "another member that was left out has ranges with it: too few would be "
-                           "left";
+                    return "the member shares ranges with another excluded member, so too few "
+                           "replicas would remain";
         }
     return NULL;
 }

@@ -65,7 +65,7 @@ static bool parse_factor(struct base_slice text, unsigned *factor)
 static int bad_factor(struct base_err *err, struct base_slice of, struct base_slice text)
 {
     return base_err_set(err, BASE_E_INVALID,
-                        "replication: %.*s: %.*s is no replication factor (0 to %d)",
+                        "replication: %.*s: invalid replication factor %.*s (must be 0 to %d)",
                         BASE_SLICE_ARG(of), BASE_SLICE_ARG(text), FACTOR_MAX);
 }
 
@@ -399,7 +399,7 @@ int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
            !base_slice_equal(class, base_slice_str(strategies[k].name)))
         k++;
     if (k == BASE_COUNT(strategies))
-        return base_err_set(err, BASE_E_INVALID, "replication: there is no strategy \"%.*s\"",
+        return base_err_set(err, BASE_E_INVALID, "replication: unknown strategy \"%.*s\"",
                             BASE_SLICE_ARG(class));
     struct ring_placement *p = calloc(1, sizeof *p);
     if (!p)

@@ -57,11 +57,12 @@ int ringi_may_recover(const struct ring_state *state, const struct ring_change *
         struct base_uuid id = i < c->host_count ? c->hosts[i] : c->host_id;
         base_uuid_print(id, text);
         if (ring_member_find(state, id) < 0)
-            return base_err_set(err, BASE_E_NOTFOUND, "host %s is no member", text);
+            return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member", text);
     }
     return ring_group(c->since) > ring_group(state->epoch)
                ? BASE_OK
-               : base_err_set(err, BASE_E_INVALID, "the new group would begin before the old one");
+               : base_err_set(err, BASE_E_INVALID,
+                              "the epoch of the quorum recovery is not newer than the current one");
 }
 
 int ringi_recover(const struct ring_state *state, const struct ring_change *c,

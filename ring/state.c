@@ -232,28 +232,28 @@ bool ringi_tokens_valid(const int64_t *tokens, size_t count)
 const char *ringi_member_fault(const struct ring_member *m)
 {
     if (ringi_uuid_is_zero(m->host_id))
-        return "its host id is zero";
+        return "host id is zero";
     if (m->state < RING_MEMBER_JOINING || m->state > RING_MEMBER_LEAVING)
-        return "its state is none";
+        return "invalid state";
     if (m->gone && m->state != RING_MEMBER_LEAVING)
-        return "it is gone, and does not leave";
+        return "marked as gone but not leaving";
     if (m->left_out && m->state != RING_MEMBER_JOINING)
-        return "it was left out, and has its rows";
+        return "excluded from repair but not joining";
     if (m->version == 0)
-        return "it speaks no version";
+        return "message version is zero";
     if (!ringi_time_valid(m->repaired_s))
-        return "the time of its repair is none";
+        return "invalid repair time";
     if (m->voter && m->state != RING_MEMBER_NORMAL && !m->left_out)
-        return "it votes, and has not joined or is leaving";
+        return "marked as a voter while joining or leaving";
     if (!ring_address_is_valid(m->address))
-        return "its address is not HOST:PORT";
+        return "address is not HOST:PORT";
     if (!ringi_name_valid(m->dc) || !ringi_name_valid(m->rack))
-        return "its data centre or rack has no name, or an odd one";
+        return "data centre or rack name is empty or invalid";
     if (m->state == RING_MEMBER_LEAVING)
-        return m->token_count ? "it is leaving, and has tokens" : NULL;
+        return m->token_count ? "leaving but still has tokens" : NULL;
     return ringi_tokens_valid(m->tokens, m->token_count)
                ? NULL
-               : "its tokens are none, too many, or out of order";
+               : "token list is empty, too long or unsorted";
 }
 
 static int compare_slices(const void *a, const void *b)
@@ -276,22 +276,22 @@ static int members_fault(const struct ring_state *state, const char **fault)
             addresses[staying++] = m->address;
         normal += m->state == RING_MEMBER_NORMAL;
         if (i && memcmp(m[-1].host_id.b, m->host_id.b, sizeof m->host_id.b) >= 0)
-            *fault = "members are not ascending by host id";
+            *fault = "members are not sorted by host id";
     }
     qsort(addresses, staying, sizeof *addresses, compare_slices);
     for (size_t i = 1; i < staying; i++)
         if (base_slice_equal(addresses[i - 1], addresses[i]))
-            *fault = "two members have one address";
+            *fault = "two members have the same address";
     free(addresses);
     if (count && (normal == 0 || voters == 0))
-        *fault = "no member votes";
+        *fault = "the cluster has no voters";
     else if (voters > RING_VOTERS_MAX)
-        *fault = "too many members vote";
+        *fault = "the cluster has too many voters";
     else if (count && (ringi_uuid_is_zero(state->cluster_id) ||
                        !ringi_cluster_name_valid(state->cluster_name)))
         *fault = "the cluster has no id or no name";
     else if (!count && (!ringi_uuid_is_zero(state->cluster_id) || state->cluster_name.len))
-        *fault = "a cluster without members";
+        *fault = "the cluster has an id or name but no members";
     return BASE_OK;
 }
 
@@ -518,9 +518,9 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
 {
     uint64_t count;
     if (!base_get_varint(in, &count))
-        return base_err_set(err, BASE_E_CORRUPT, "ring: the bytes end early");
+        return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
     if (count > RING_MEMBERS_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "ring: %llu members, at most %d are possible",
+        return base_err_set(err, BASE_E_LIMIT, "ring: %llu members exceed the limit of %d",
                             (unsigned long long)count, RING_MEMBERS_MAX);
     struct ring_member *members =
         base_arena_zalloc(&state->arena, (size_t)(count + 1) * sizeof *members);
@@ -528,7 +528,7 @@ static int get_members(struct base_reader *in, uint8_t version, struct ring_stat
         return base_err_no_memory(err, "ring");
     for (size_t i = 0; i < count; i++) {
         int rc = get_member(in, version, &state->arena, &members[i]);
-        const char *fault = rc == BASE_OK ? ringi_member_fault(&members[i]) : "it cannot be read";
+        const char *fault = rc == BASE_OK ? ringi_member_fault(&members[i]) : "malformed record";
         if (rc == BASE_E_NOMEM)
             return base_err_set(err, rc, "ring: out of memory");
         if (fault)
@@ -687,13 +687,13 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
     int rc = BASE_E_CORRUPT;
     if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_MOVES || version > VERSION) {
         rc = version > VERSION ? BASE_E_VERSION : rc;
-        base_err_set(err, rc, "ring: version %u, this program knows %d to %d", version,
-                     VERSION_WITHOUT_MOVES, VERSION);
+        base_err_set(err, rc, "ring: unsupported version %u (this program supports %d to %d)",
+                     version, VERSION_WITHOUT_MOVES, VERSION);
         goto out;
     }
     if (!base_get_varint(&in, &state->epoch) || !ringi_get_uuid(&in, &state->cluster_id) ||
         !base_get_bytes(&in, &name)) {
-        base_err_set(err, rc, "ring: the bytes end early");
+        base_err_set(err, rc, "ring: truncated data");
         goto out;
     }
     rc = get_members(&in, version, state, err);
@@ -713,8 +713,8 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
         goto out;
     }
     fault = fault                   ? fault
-            : !distinct             ? "two members have one token"
-            : base_reader_left(&in) ? "more bytes than members"
+            : !distinct             ? "two members have the same token"
+            : base_reader_left(&in) ? "unexpected trailing data"
                                     : NULL;
     if (fault)
         rc = base_err_set(err, BASE_E_CORRUPT, "ring: %s", fault);

@@ -167,10 +167,9 @@ static int print_nothing(struct toolsi_inspect *in)
 
 static int print_unknown(struct toolsi_inspect *in)
 {
-    return toolsi_inspect_report_corruption(
-        in, "its first and last bytes",
-        "no file of a data directory begins or ends so: another's, or its "
-        "header (of an SSTable, its end) is damaged");
+    return toolsi_inspect_report_corruption(in, "start and end of file",
+                                            "unrecognized file format: not a Ringlet file, or its "
+                                            "header (for an SSTable, its footer) is corrupt");
 }
 
 /* The known kinds of file. To support another, add an entry and its two functions. */
@@ -233,7 +232,7 @@ static int inspect_file(struct toolsi_inspect *in, const char *path, bool in_ful
     toolsi_line_u64(&in->rows.line, "size", size);
     rc = toolsi_line_end(&in->rows.line, in->err);
     if (rc == BASE_OK && in_full)
-        rc = toolsi_inspect_report_if_corrupt(in, kind->print(in), "its beginning or end");
+        rc = toolsi_inspect_report_if_corrupt(in, kind->print(in), "start or end of file");
     return rc;
 }
 
@@ -300,7 +299,7 @@ int tools_inspect(const char *argument, bool json, int (*print)(void *ctx, struc
     if (schema)
         base_schema_release(schema);
     if (rc == BASE_OK && in.damage_count)
-        rc = base_err_set(err, BASE_E_CORRUPT, "%s: damaged in %zu %s", path, in.damage_count,
+        rc = base_err_set(err, BASE_E_CORRUPT, "%s: corrupt in %zu %s", path, in.damage_count,
                           in.damage_count == 1 ? "place" : "places");
     return rc;
 }

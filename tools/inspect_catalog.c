@@ -65,7 +65,8 @@ static void put_cql(struct toolsi_line *line, struct base_buf *cql)
 static int print_cql(struct toolsi_inspect *in, int rc, struct base_buf *cql)
 {
     if (rc != BASE_OK)
-        return base_err_set(in->err, rc, "a definition as CQL: %s", base_err_words(rc));
+        return base_err_set(in->err, rc, "cannot format a definition as CQL: %s",
+                            base_err_words(rc));
     toolsi_line_begin(&in->rows.line, "schema");
     put_cql(&in->rows.line, cql);
     base_buf_reset(cql);

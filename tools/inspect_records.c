@@ -24,7 +24,7 @@ static int print_head(void *ctx, const struct lsm_records_head *head)
     toolsi_line_u64(line, "salt", head->salt);
     int rc = toolsi_line_end(line, r->in->err);
     return rc == BASE_OK && head->is_damaged
-               ? toolsi_inspect_report_corruption(r->in, "offset 0", "the header")
+               ? toolsi_inspect_report_corruption(r->in, "offset 0", "corrupt header")
                : rc;
 }
 
@@ -61,7 +61,7 @@ static int print_edit(struct records *r, struct base_slice payload)
     while (base_reader_left(&in) && rc == BASE_OK) {
         struct lsm_edit edit;
         if (!lsm_edit_next(&in, &edit))
-            return base_err_set(r->in->err, BASE_E_CORRUPT, "an edit is damaged");
+            return base_err_set(r->in->err, BASE_E_CORRUPT, "malformed manifest edit");
         toolsi_line_begin(line, names[edit.kind]);
         switch (edit.kind) {
         case LSM_EDIT_ADD:
@@ -132,7 +132,7 @@ static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_damaged)
     struct toolsi_line *line = &r->in->rows.line;
     char where[40], what[64];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
-    snprintf(what, sizeof what, "%" PRIu64 " bytes that were synced hold no record", len);
+    snprintf(what, sizeof what, "%" PRIu64 " synced bytes contain no valid record", len);
     if (is_damaged)
         return toolsi_inspect_report_corruption(r->in, where, what);
     toolsi_line_begin(line, "unused");

@@ -165,7 +165,7 @@ static int print_index_entry(struct sstable *s, struct base_slice ckey)
     bool empty;
     uint8_t position;
     if (!lsm_index_get_row_key(ckey, &row_key))
-        return base_err_set(s->in->err, BASE_E_CORRUPT, "a row key is damaged");
+        return base_err_set(s->in->err, BASE_E_CORRUPT, "malformed row key");
     base_buf_init(&term, BASE_PKEY_LEN_MAX);
     base_buf_init(&value, BASE_PKEY_LEN_MAX);
     int rc = base_pkey_decode(rows->partition.pkey, &term, s->in->err);
@@ -230,9 +230,10 @@ static int dump_info(void *ctx, const struct lsm_sstable_info *info, bool is_ind
 {
     struct dump *d = ctx;
     toolsi_rows_table(&d->rows, info->table_id);
-    return is_index ? base_err_set(d->err, BASE_E_INVALID,
-                                   "an index's file has no rows: ringlet inspect shows it")
-                    : BASE_OK;
+    return is_index
+               ? base_err_set(d->err, BASE_E_INVALID,
+                              "an index file contains no rows; use `ringlet inspect` to view it")
+               : BASE_OK;
 }
 
 static int dump_partition(void *ctx, const struct base_partition *partition, bool continued)

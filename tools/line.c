@@ -97,9 +97,10 @@ int toolsi_line_end(struct toolsi_line *line, struct base_err *err)
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&line->text, '\n');
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "a line of output: %s", base_err_words(rc));
+        return base_err_set(err, rc, "cannot format an output line: %s", base_err_words(rc));
     rc = line->printer->print(line->printer->ctx, base_buf_view(&line->text));
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "print: %s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK
+                         : base_err_set(err, rc, "cannot write the output: %s", base_err_words(rc));
 }
 
 void toolsi_line_open(struct toolsi_line *line, const char *name)

@@ -215,7 +215,7 @@ static int put_cells(struct toolsi_rows *r, const struct base_row *row, struct b
     while ((more = base_cells_next(&cells, &cell)) > 0)
         put_cell(r, row, &cell);
     toolsi_line_close_list(&r->line);
-    return more == 0 ? BASE_OK : base_err_set(err, BASE_E_CORRUPT, "a row's cells are damaged");
+    return more == 0 ? BASE_OK : base_err_set(err, BASE_E_CORRUPT, "malformed cells in row");
 }
 
 /* Lines. */
@@ -241,7 +241,7 @@ static int print_deferred_mutations(struct toolsi_rows *r, const struct base_row
     struct base_buf id;
     uint64_t created, count;
     if (base_cells_next(&cells, &cell) != 1)
-        return base_err_set(err, BASE_E_CORRUPT, "a row's cells are damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed cells in row");
     if (cell.flags & BASE_CELL_DEAD) {
         begin_line(r, "row");
         return toolsi_line_end(&r->line, err);
@@ -249,7 +249,7 @@ static int print_deferred_mutations(struct toolsi_rows *r, const struct base_row
     struct base_reader in = base_reader(cell.value);
     struct base_slice pkey = r->partition.pkey;
     if (!base_get_u64le(&in, &created) || !base_get_varint(&in, &count))
-        return base_err_set(err, BASE_E_CORRUPT, "what is kept is damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed hint or batchlog entry");
     base_buf_init(&id, BASE_PKEY_LEN_MAX);
     toolsi_line_begin(&r->line, is_hint ? "hint" : "batch");
     if (base_pkey_decode(pkey, &id, NULL) == BASE_OK && id.len == 16) {
@@ -284,7 +284,7 @@ static int print_row(struct toolsi_rows *r, struct base_slice ckey, struct base_
 {
     struct base_row row;
     if (!base_row_decode(encoded, &row))
-        return base_err_set(err, BASE_E_CORRUPT, "a row is damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed row");
     bool is_hint = base_uuid_equal(r->table_id, repl_hints_table_id);
     if (!r->is_kept && (is_hint || base_uuid_equal(r->table_id, repl_batches_table_id)))
         return print_deferred_mutations(r, &row, is_hint, err);
@@ -356,13 +356,13 @@ static int print_mutation(struct toolsi_rows *r, struct base_mutation *m, struct
         struct base_range_deletion range;
         rc = base_mutation_range(&m->ranges, &range)
                  ? print_range(r, &range, err)
-                 : base_err_set(err, BASE_E_CORRUPT, "a mutation's ranges are damaged");
+                 : base_err_set(err, BASE_E_CORRUPT, "malformed range tombstone in mutation");
     }
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_item row = {.kind = BASE_ITEM_ROW};
         rc = base_mutation_row(&m->rows, &row.ckey, &row.row)
                  ? toolsi_rows_item(r, &row, err)
-                 : base_err_set(err, BASE_E_CORRUPT, "a mutation's rows are damaged");
+                 : base_err_set(err, BASE_E_CORRUPT, "malformed row in mutation");
     }
     r->names_table = false;
     return rc;
@@ -376,6 +376,6 @@ int toolsi_rows_mutations(struct toolsi_rows *r, struct base_slice mutations, st
     while (base_reader_left(&in) && rc == BASE_OK)
         rc = base_mutation_decode(&in, &m)
                  ? print_mutation(r, &m, err)
-                 : base_err_set(err, BASE_E_CORRUPT, "a mutation is damaged");
+                 : base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
     return rc;
 }

@@ -29,7 +29,9 @@ typedef int (*file_fn)(struct tool *tool, const char *path);
 static int print(struct tool *tool, struct base_slice text)
 {
     int rc = tool->printer.print(tool->printer.ctx, text);
-    return rc == BASE_OK ? BASE_OK : base_err_set(tool->err, rc, "print: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? BASE_OK
+               : base_err_set(tool->err, rc, "cannot write the output: %s", base_err_words(rc));
 }
 
 /* Selecting files. */
@@ -118,8 +120,7 @@ static int run_on(struct tool *tool, const char *argument, file_fn fn)
     const char *const inner[] = {"/store/sst", "/sst", ""};
     struct stat st;
     if (stat(argument, &st) != 0)
-        return base_err_set(tool->err, BASE_E_NOTFOUND, "there is no file or directory %s",
-                            argument);
+        return base_err_set(tool->err, BASE_E_NOTFOUND, "%s: no such file or directory", argument);
     int rc = toolsi_resolve_argument(argument, path, tool->err);
     if (rc != BASE_OK)
         return rc;
@@ -133,8 +134,8 @@ static int run_on(struct tool *tool, const char *argument, file_fn fn)
         if (rc == BASE_OK && tool->file_count == 0 &&
             inner[i][0] == 0) /* a mistyped path must not look like success */
             rc = base_err_set(tool->err, BASE_E_NOTFOUND,
-                              "%s holds no SSTables: name a data directory (DATABASE-FILE-ringlet) "
-                              "or an .sst file",
+                              "%s contains no SSTables; specify a data directory "
+                              "(DATABASE-FILE-ringlet) or an .sst file",
                               path);
         return rc;
     }
@@ -278,12 +279,13 @@ int tools_sstable_command(const char *command, const char *path, bool json,
     tool.indexes = fn == verify_file; /* index files are verified, but not dumped or described */
     if (!fn)
         return base_err_set(err, BASE_E_NOTFOUND,
-                            "there is no command \"sstable %s\": dump, metadata, verify", command);
+                            "unknown command \"sstable %s\"; expected dump, metadata or verify",
+                            command);
     int rc = run_on(&tool, path, fn);
     if (tool.schema)
         base_schema_release(tool.schema);
     if (rc == BASE_OK && tool.damaged_count)
-        rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are damaged",
+        rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are corrupt",
                           tool.damaged_count, tool.file_count);
     return rc;
 }

@@ -61,12 +61,12 @@ int vtabi_refuse_access(const struct vtabi_link *link, struct base_err *err)
 {
     if (link->location)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "a table definition alone may not connect to %s: call "
+                            "a stored table definition is not allowed to connect to %s; call "
                             "ringlet_connect() with that URL first, or add it to " ALLOW_LIST,
                             link->dir);
     return base_err_set(err, BASE_E_UNAUTHORIZED,
-                        "%s is not this database's own data directory, or that is a symbolic link: "
-                        "call ringlet_open() with this path first, or add it to " ALLOW_LIST,
+                        "%s is not this database's own data directory, or is a symbolic link; call "
+                        "ringlet_open() with this path first, or add it to " ALLOW_LIST,
                         link->dir);
 }
 
@@ -150,9 +150,9 @@ static int check_schema_text(sqlite3 *db, const char *schema, const char *name,
     }
     rc = vtabi_finalize(db, query, err);
     if (rc == BASE_OK && has_rows && !has_text)
-        return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "cannot check the use of %s(): let the authorizer read sqlite_master",
-                            name);
+        return base_err_set(
+            err, BASE_E_UNAUTHORIZED,
+            "cannot check the use of %s(): the authorizer must allow reading sqlite_master", name);
     if (!found)
         return rc;
     return base_err_set(
@@ -172,7 +172,7 @@ int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err)
         return BASE_OK;
     if (!vtabi_get_schema_name(db, 1))
         return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "%s() needs SQLite 3.39 or later in a statement that uses a table",
+                            "%s() requires SQLite 3.39 or later in a statement that uses a table",
                             name);
     for (int i = 0; rc == BASE_OK && (schema = vtabi_get_schema_name(db, i)); i++)
         if (strcmp(schema, "temp") != 0 && sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)

@@ -158,14 +158,16 @@ int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv, 
         return BASE_OK;
     if (conflict != SQLITE_ABORT)
         return base_err_set(err, BASE_E_INVALID,
-                            "%s: INSERT OR … is not for counters; INSERT adds to what is there",
+                            "%s: INSERT OR … is not supported on counter tables; a plain INSERT "
+                            "adds to the current value",
                             table->name);
     for (int i = 0; i < binding->cell_count && !any; i++)
         any = sqlite3_value_type(argv[binding->cells[i]]) != SQLITE_NULL;
     return any ? BASE_OK
-               : base_err_set(err, BASE_E_INVALID,
-                              "%s: a row is there as long as it has a counter: give one",
-                              table->name);
+               : base_err_set(
+                     err, BASE_E_INVALID,
+                     "%s: a row of a counter table requires at least one non-NULL counter value",
+                     table->name);
 }
 
 /* Rows. */

@@ -232,17 +232,16 @@ static int refuse(const struct cursor *c, const char *missing, struct base_err *
     char names[512] = "";
     if (missing && strcmp(missing, VTABI_PLAN_AGAIN) == 0)
         return base_err_set(err, BASE_E_STALE,
-                            "%s: SQLite met the table for the first time in this statement and "
-                            "took it for one with rowids; run it again",
+                            "%s: SQLite first connected to the table during this statement and "
+                            "treated it as a rowid table; run the statement again",
                             table->name);
     for (size_t i = 0, at = 0; !missing && i < schema->partition_key_count && at < sizeof names;
          i++)
         at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", i ? ", " : "",
                                BASE_SLICE_ARG(schema->columns[i].name));
     return base_err_set(err, BASE_E_INVALID,
-                        "%s: a query needs = or IN on the whole partition key; missing: %s. To "
-                        "read the whole table "
-                        "instead, say so: AND %.*s = 1",
+                        "%s: a query requires = or IN on the whole partition key; missing: %s. To "
+                        "scan the whole table instead, add: AND %.*s = 1",
                         table->name, missing ? missing : names, BASE_SLICE_ARG(table->allow_name));
 }
 
@@ -254,7 +253,7 @@ static int fail_stale_plan(const struct cursor *c, struct base_err *err)
     return base_err_set(
         err, BASE_E_STALE, "%s: the table %s when this statement was prepared; %s it again",
         table_of(c)->name,
-        c->request.notes.key_layout ? "had another primary key" : "was not available",
+        c->request.notes.key_layout ? "had a different primary key" : "was not available",
         host->has_stale_plans ? "prepare" : "run");
 }
 
@@ -331,11 +330,11 @@ static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct
 {
     const struct vtabi_table *table = table_of(c);
     if (!vtabi_has_row_value_in(table->host->db))
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s: SQLite does not tell a virtual table why a column is compared "
-                            "under the collation of another type: put this table's column on the "
-                            "left of =, or write + before it",
-                            table->name);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s: SQLite does not report to a virtual table why a column is compared using another "
+            "type's collation; put this table's column on the left of =, or prefix it with +",
+            table->name);
     c->request.notes.assumes_row_value = false;
     vtabi_plan_set_notes(idx_str, &c->request.notes);
     return BASE_OK;
@@ -675,7 +674,7 @@ static int get_time(struct cursor *c, bool want_ttl, struct base_sql_value *out,
     if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
     if (!vtabi_row_times(&c->row, c->now_s, &ttl_s, &writetime_us))
-        return base_err_set(err, BASE_E_CORRUPT, "%s: damaged row", table_of(c)->name);
+        return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", table_of(c)->name);
     const bool is_known = want_ttl ? ttl_s >= 0 : writetime_us > BASE_TS_UNKNOWN;
     *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
                                    .integer = want_ttl ? ttl_s : writetime_us};

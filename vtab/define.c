@@ -71,7 +71,7 @@ static int set_option(struct base_arena *arena, struct base_slice name, struct b
                       struct vtabi_definition *out, struct base_err *err)
 {
     if (value.data[0] != '\'' && value.data[0] != '"')
-        return base_err_set(err, BASE_E_INVALID, "option %.*s: its value must be in quotes",
+        return base_err_set(err, BASE_E_INVALID, "option %.*s requires a quoted value",
                             BASE_SLICE_ARG(name));
     if (vtabi_token_is(name, "short_names")) {
         out->long_names = vtabi_token_is(value, "'no'");
@@ -88,15 +88,15 @@ static int set_option(struct base_arena *arena, struct base_slice name, struct b
         return unquote(arena, value, false, &out->table, err);
     }
     if (!vtabi_token_is(name, "node"))
-        return base_err_set(err, BASE_E_INVALID,
-                            "unknown option %.*s: there are keyspace, table, with, node and "
-                            "short_names",
-                            BASE_SLICE_ARG(name));
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "unknown option %.*s; valid options: keyspace, table, with, node and short_names",
+            BASE_SLICE_ARG(name));
     int rc = unquote(arena, value, false, &out->node_dir, err);
     if (rc == BASE_OK && out->node_dir.len == 0)
-        rc = base_err_set(
-            err, BASE_E_INVALID,
-            "node='': name a directory, or http://HOST:PORT[,HOST:PORT…] of a cluster");
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "option node is empty; specify a directory or a cluster URL, "
+                          "http://HOST:PORT[,HOST:PORT…]");
     return rc;
 }
 
@@ -152,9 +152,9 @@ static int default_names(struct base_arena *arena, const char *const *argv,
         return rc;
     if (strcmp(argv[1], "main") != 0 && strcmp(argv[1], "temp") != 0)
         return unquote(arena, base_slice_str(argv[1]), true, &out->keyspace, err);
-    return base_err_set(err, BASE_E_INVALID,
-                        "no keyspace: write ringlet(keyspace='…', …) or ringlet(keyspace.%s)",
-                        argv[2]);
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "no keyspace specified; use ringlet(keyspace='…', …) or ringlet(keyspace.%s)", argv[2]);
 }
 
 int vtabi_define_parse(struct base_arena *arena, int argc, const char *const *argv,
@@ -188,7 +188,8 @@ int vtabi_define_parse(struct base_arena *arena, int argc, const char *const *ar
         out->attach = true;
     if (rc == BASE_OK && out->attach && out->columns.len)
         rc = base_err_set(err, BASE_E_SYNTAX,
-                          "%.*s: a name alone attaches a table that exists; a column needs a type",
+                          "%.*s: a name without a type attaches an existing table and cannot be "
+                          "combined with columns; a column requires a type",
                           BASE_SLICE_ARG(out->table));
     base_buf_fini(&columns);
     return rc;
@@ -360,7 +361,7 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "declaration: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "cannot build the table declaration: %s", base_err_words(rc));
     base_buf_fini(&sql);
     return rc == BASE_OK ? name_allow_filtering(table, columns, count, err) : rc;
 }

@@ -46,11 +46,11 @@ int vtab_load(sqlite3 *db, char **message, const sqlite3_api_routines *api, stru
     *out = NULL;
     if (!set_api_once(api)) {
         *message =
-            api->mprintf("ringlet is loaded by another copy of SQLite in this process already");
+            api->mprintf("ringlet is already loaded by another copy of SQLite in this process");
         return SQLITE_ERROR;
     }
     if (sqlite3_libversion_number() < 3038000) {
-        *message = sqlite3_mprintf("ringlet needs SQLite 3.38 or later (this is %s)",
+        *message = sqlite3_mprintf("ringlet requires SQLite 3.38 or later (this is %s)",
                                    sqlite3_libversion());
         return SQLITE_ERROR;
     }

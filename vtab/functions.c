@@ -129,7 +129,7 @@ static int parse_option(char *text, struct node_option *option, struct base_err 
 {
     char *equals = text ? strchr(text, '=') : NULL;
     if (!equals || equals == text)
-        return base_err_set(err, BASE_E_INVALID, "'%s' is no option: write 'name=value'",
+        return base_err_set(err, BASE_E_INVALID, "invalid option '%s': expected 'name=value'",
                             text ? text : "NULL");
     *equals = 0;
     *option = (struct node_option){text, equals + 1};
@@ -158,7 +158,8 @@ static void open_function(sqlite3_context *context, int argc, sqlite3_value **ar
     int rc =
         dir ? BASE_OK : base_err_set(&err, BASE_E_INVALID, "ringlet_open(dir [, 'name=value', …])");
     if (rc == BASE_OK && argc - 1 > OPTIONS_MAX)
-        rc = base_err_set(&err, BASE_E_INVALID, "ringlet_open: more than %d options", OPTIONS_MAX);
+        rc = base_err_set(&err, BASE_E_INVALID, "ringlet_open: too many options (limit %d)",
+                          OPTIONS_MAX);
     int count = rc == BASE_OK ? argc - 1 : 0;
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         texts[i] = vtabi_strdup(text_argument(argv[i + 1]));
@@ -190,8 +191,8 @@ static int connect_options(int argc, sqlite3_value **argv,
             at++;
         if (at == VTABI_CONNECT_OPTIONS)
             return base_err_set(err, BASE_E_INVALID,
-                                "argument %d of ringlet_connect is none of the options "
-                                "secret_file=, cacert=, cert=, key=",
+                                "argument %d of ringlet_connect is not a valid option; expected "
+                                "secret_file=, cacert=, cert= or key=",
                                 i + 1); /* not quoted, because it may be a password */
         options[at] = text + strlen(names[at]);
     }
@@ -205,12 +206,12 @@ static int check_connect_options(const struct node_location *location,
 {
     if (!location->tls && (options[VTABI_CONNECT_CA] || options[VTABI_CONNECT_CERTIFICATE] ||
                            options[VTABI_CONNECT_KEY]))
-        return base_err_set(err, BASE_E_INVALID,
-                            "cacert=, cert= and key= are for https:// and cassandra://…?tls=1, "
-                            "not for %s",
-                            location->url);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "cacert=, cert= and key= apply only to https:// and cassandra://…?tls=1, not to %s",
+            location->url);
     if (options[VTABI_CONNECT_KEY] && !options[VTABI_CONNECT_CERTIFICATE])
-        return base_err_set(err, BASE_E_INVALID, "key= is of no use without cert=");
+        return base_err_set(err, BASE_E_INVALID, "key= requires cert=");
     return BASE_OK;
 }
 
@@ -267,8 +268,8 @@ static void consistency_function(sqlite3_context *context, int argc, sqlite3_val
         if (code < 0) {
             sqlite3_result_error(
                 context,
-                "ringlet_consistency: unknown level; there are ANY, ONE, TWO, THREE, QUORUM, "
-                "ALL, LOCAL_QUORUM, EACH_QUORUM, SERIAL, LOCAL_SERIAL, LOCAL_ONE",
+                "ringlet_consistency: unknown consistency level; expected ANY, ONE, TWO, THREE, "
+                "QUORUM, ALL, LOCAL_QUORUM, EACH_QUORUM, SERIAL, LOCAL_SERIAL or LOCAL_ONE",
                 -1);
             return;
         }
@@ -361,7 +362,7 @@ static void timeuuid_function(sqlite3_context *context, int argc, sqlite3_value 
     struct base_uuid id;
     uint64_t ticks;
     if (argc > 1 || (argc == 1 && sqlite3_value_numeric_type(argv[0]) != SQLITE_INTEGER)) {
-        sqlite3_result_error(context, "ringlet_timeuuid([milliseconds since 1970])", -1);
+        sqlite3_result_error(context, "usage: ringlet_timeuuid([milliseconds since 1970])", -1);
         return;
     }
     node_random(id.b, sizeof id.b);
@@ -405,7 +406,7 @@ static void token_function(sqlite3_context *context, int argc, sqlite3_value **a
         struct base_schema *schema = node_schema(link->node);
         const struct base_table *table = find_table(schema, name);
         rc = table ? vtabi_token(table, argc - 1, argv + 1, &token, &err)
-                   : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_token: no table %.*s",
+                   : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_token: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
         base_schema_release(schema);
     }
@@ -445,7 +446,8 @@ static void endpoints_function(sqlite3_context *context, int argc, sqlite3_value
         struct base_schema *schema = node_schema(link->node);
         const struct base_table *table = find_table(schema, name);
         rc = table ? vtabi_token(table, argc - 1, argv + 1, &token, &err)
-                   : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_endpoints: no table %.*s",
+                   : base_err_set(&err, BASE_E_NOTFOUND,
+                                  "ringlet_endpoints: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
         if (rc == BASE_OK)
             rc = node_endpoints(link->node, schema, table->keyspace, token, &json, &err);

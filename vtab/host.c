@@ -377,12 +377,11 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
             "this connection was opened before fork(): open the database again in the child");
     const bool is_directory = !link->location && !link->temporary;
     if (!create && is_directory && stat(link->dir, &st) != 0)
-        return base_err_set(
-            err, BASE_E_NOTFOUND,
-            "data directory %s: %s (move it along with the database file, name another with SELECT "
-            "ringlet_open(DIR) before the first query, or DROP the table and "
-            "create it again)",
-            link->dir, strerror(errno));
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "data directory %s: %s (move it along with the database file, specify "
+                            "another with SELECT ringlet_open(DIR) before the first query, or DROP "
+                            "the table and create it again)",
+                            link->dir, strerror(errno));
     const bool read_only = is_directory && vtabi_check_writable(link, NULL) == BASE_E_READONLY;
     char file[VTABI_PATH_SIZE];
     struct node_config config = {
@@ -475,7 +474,7 @@ int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
 
 static int refuse_second_default(const struct vtabi_host *host, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_BUSY, "%s is open: SELECT ringlet_close() first",
+    return base_err_set(err, BASE_E_BUSY, "%s is already open; run SELECT ringlet_close() first",
                         host->default_link->dir);
 }
 

@@ -16,10 +16,10 @@ static int attach(sqlite3 *db, const char *name, struct base_err *err)
         return vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name);
     if ((file && file[0]) || sqlite3_stricmp(name, "main") == 0 ||
         sqlite3_stricmp(name, "temp") == 0)
-        return base_err_set(err, BASE_E_EXISTS,
-                            "a database is attached as %s already: detach it, or attach the "
-                            "tables one by one",
-                            name);
+        return base_err_set(
+            err, BASE_E_EXISTS,
+            "a database is already attached as %s; detach it, or attach the tables individually",
+            name);
     return BASE_OK;
 }
 
@@ -125,9 +125,10 @@ static int import(struct vtabi_host *host, const char *name, struct base_buf *na
         return rc;
     struct base_schema *schema = node_schema(link->node);
     const struct base_keyspace *keyspace = base_schema_keyspace(schema, base_slice_str(name));
-    rc = keyspace ? attach(host->db, name, err)
-                  : base_err_set(err, BASE_E_NOTFOUND, "ringlet_import: no keyspace %s in %s", name,
-                                 link->dir);
+    rc = keyspace
+             ? attach(host->db, name, err)
+             : base_err_set(err, BASE_E_NOTFOUND,
+                            "ringlet_import: keyspace %s does not exist in %s", name, link->dir);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
         rc = import_table(host, name, keyspace->tables[i], err);
     if (rc == BASE_OK)

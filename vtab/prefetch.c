@@ -216,7 +216,7 @@ static int read_begin(struct batch *batch, struct read *read, const struct vtabi
             rc = base_buf_put_u8(&read->row_keys, 0); /* an empty ckey selects the partition */
     }
     if (rc != BASE_OK)
-        return base_err_no_memory(err, "a join");
+        return base_err_no_memory(err, "join");
     if (partitions) {
         read->cmd.row_keys = base_buf_view(&read->row_keys);
         read->cmd.partition_row_limit = read->cmd.row_limit;
@@ -248,7 +248,7 @@ static int batch_begin(struct vtabi_prefetch *ahead, struct batch *batch,
     for (;; batch->count = batch->count / 2 > reads ? batch->count / 2 : reads) {
         size_t needed = 0;
         if (put_answers(ahead, batch) != BASE_OK)
-            return base_err_no_memory(err, "a join");
+            return base_err_no_memory(err, "join");
         for (size_t i = 0; i < batch->answer_count; i += count_combinable(batch, asked, i))
             needed++;
         if (needed <= reads)
@@ -422,7 +422,7 @@ int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead_io, const struct vtabi_f
     int64_t now_us = node_wall_us();
     *answered = false;
     if (!ahead && !(*ahead_io = ahead = prefetch_new()))
-        return base_err_no_memory(err, "a join");
+        return base_err_no_memory(err, "join");
     if (ahead->mispredictions == MISPREDICTIONS_MAX)
         return BASE_OK;
     ahead->waited_us += elapsed(ahead->last_lookup_us ? ahead->last_lookup_us : now_us, now_us);

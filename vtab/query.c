@@ -36,9 +36,10 @@ static int values_set(struct values *v, const struct node_query *query, int argc
     base_buf_reset(&v->bytes);
     if ((size_t)argc != count)
         return base_err_set(err, BASE_E_INVALID,
-                            "the statement has %zu markers, and %d values are given", count, argc);
+                            "the statement has %zu bind markers, but %d values were supplied",
+                            count, argc);
     if (count > VALUES_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "more than %d values", VALUES_MAX);
+        return base_err_set(err, BASE_E_LIMIT, "too many values (limit %d)", VALUES_MAX);
     for (size_t i = 0; i < count; i++) {
         struct base_sql_value value;
         vtabi_value_get(argv[i], &value);
@@ -108,9 +109,10 @@ void vtabi_cql_function(sqlite3_context *context, int argc, sqlite3_value **argv
     struct base_buf out;
     bool rows = false;
     if (argc < 1 || sqlite3_value_type(argv[0]) != SQLITE_TEXT) {
-        sqlite3_result_error(
-            context,
-            "ringlet_cql(text [, value…]): one CQL statement, and a value for each ? in it", -1);
+        sqlite3_result_error(context,
+                             "usage: ringlet_cql(text [, value…]) with one CQL statement and one "
+                             "value for each ? in it",
+                             -1);
         return;
     }
     base_buf_init(&out, VTABI_BUF_MAX);
@@ -293,8 +295,8 @@ static int start_query(struct query_cursor *c, int argc, sqlite3_value **argv, s
         rc = node_query_prepare(link->session, text_of(argv[0]), &c->query, err);
     if (rc == BASE_OK && !gives_rows(node_query_prepared(c->query)))
         rc = base_err_set(err, BASE_E_INVALID,
-                          "ringlet_query takes statements that give rows; SELECT ringlet_cql('…') "
-                          "runs all others");
+                          "ringlet_query requires a statement that returns rows; use SELECT "
+                          "ringlet_cql('…') for other statements");
     c->value_count = (size_t)argc - 1;
     if (rc == BASE_OK)
         rc = values_set(&c->values, c->query, argc - 1, argv + 1, err);

@@ -194,9 +194,9 @@ int vtabi_request_check_collation(struct vtabi_request *request, const struct ba
     if (!has_hidden_collation(request, kinds))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
-                        "%s.%.*s: SQLite does not tell a virtual table whether the statement's "
-                        "COLLATE applies to this column: remove it, or write +%.*s in the "
-                        "comparison so that SQLite evaluates it",
+                        "%s.%.*s: SQLite does not report to a virtual table whether the "
+                        "statement's COLLATE applies to this column; remove it, or write +%.*s in "
+                        "the comparison so that SQLite evaluates it",
                         request->table->name, BASE_SLICE_ARG(column->name),
                         BASE_SLICE_ARG(column->name));
 }
@@ -338,7 +338,7 @@ static bool tuple_next(const struct vtabi_request *request, struct lists *lists,
 
 static int fail_too_many_keys(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_LIMIT, "the query's IN lists make more than %u combinations",
+    return base_err_set(err, BASE_E_LIMIT, "the query's IN lists produce more than %u combinations",
                         PRODUCT_MAX);
 }
 

@@ -47,7 +47,7 @@ void vtabi_row_fini(struct vtabi_row *row)
 
 static int corrupt(const struct vtabi_row *row, const char *what, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: damaged %s",
+    return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: corrupt %s",
                         BASE_SLICE_ARG(row->binding->table->keyspace),
                         BASE_SLICE_ARG(row->binding->table->name), what);
 }

@@ -83,7 +83,7 @@ static int scan_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
     }
     if (!at[COLUMN_TABLE]) {
         vtab->zErrMsg = sqlite3_mprintf("ringlet_scan('KEYSPACE.TABLE' [, 'count(*) AS n' [, "
-                                        "'condition']]): no table is named");
+                                        "'condition']]): no table specified");
         return SQLITE_ERROR;
     }
     for (int column = COLUMN_TABLE; column < COLUMNS; column++) {
@@ -139,7 +139,7 @@ static int read_limit(sqlite3_value *value, const char *name, uint64_t *out, str
 {
     sqlite3_int64 number = value ? sqlite3_value_int64(value) : 0;
     if (number < 0)
-        return base_err_set(err, BASE_E_INVALID, "ringlet_scan: %s is less than 0", name);
+        return base_err_set(err, BASE_E_INVALID, "ringlet_scan: %s must not be negative", name);
     *out = (uint64_t)number;
     return BASE_OK;
 }

@@ -141,7 +141,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
     }
     if (keys != b->table->partition_key_count + b->table->clustering_count)
         return base_err_set(err, BASE_E_STALE,
-                            "%.*s.%.*s has another primary key now: open the database again",
+                            "the primary key of %.*s.%.*s has changed; open the database again",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name));
     b->key_layout = compute_key_layout(b);
     return BASE_OK;

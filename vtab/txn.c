@@ -136,7 +136,9 @@ static int enlist(struct vtabi_link *link, struct base_err *err)
     int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
     link->host->enlisting = NULL;
     if (rc == BASE_OK && link->joined_count == joined_before)
-        rc = base_err_set(err, BASE_E_EXISTS, "a table named ringlet_enlist hides ours: rename it");
+        rc = base_err_set(
+            err, BASE_E_EXISTS,
+            "a table named ringlet_enlist hides Ringlet's internal table of that name; rename it");
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
 }
 
@@ -323,8 +325,9 @@ static int enlist_begin(sqlite3_vtab *vtab)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
     table->link = table->host->enlisting;
-    int rc = table->link ? vtabi_txn_join(table, &err)
-                         : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is internal");
+    int rc = table->link
+                 ? vtabi_txn_join(table, &err)
+                 : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
     return vtabi_fail(vtab, rc, &err);
 }
 

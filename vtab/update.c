@@ -69,7 +69,7 @@ static int set_ttl(struct vtabi_write *w, sqlite3_value *value)
 {
     int64_t ttl = sqlite3_value_int64(value);
     if (sqlite3_value_type(value) != SQLITE_INTEGER || ttl < 0 || ttl > BASE_TTL_MAX)
-        return base_err_set(w->err, BASE_E_INVALID, "%s.ttl: must be 0 to %d seconds",
+        return base_err_set(w->err, BASE_E_INVALID, "%s.ttl: must be between 0 and %d seconds",
                             w->table->name, BASE_TTL_MAX);
     w->has_ttl = true;
     w->ttl = (int32_t)ttl;
@@ -105,7 +105,7 @@ static int set_level(struct vtabi_write *w, sqlite3_value *value)
     int code = text ? base_consistency_parse(base_slice_str(text)) : -1;
     if (code < 0 || (is_serial(code) && !is_conditional_insert(w)))
         return base_err_set(w->err, BASE_E_INVALID,
-                            "%s.consistency: '%s' is no consistency level for writes",
+                            "%s.consistency: '%s' is not a valid consistency level for writes",
                             w->table->name, text ? text : "");
     w->consistency = code;
     return BASE_OK;
@@ -136,8 +136,8 @@ static int set_hidden(struct vtabi_write *w)
     if (rc == BASE_OK)
         rc = set_by_names(w, VTABI_TTL, set_ttl);
     if (rc == BASE_OK && (w->has_writetime || w->ttl) && base_table_has_counters(w->schema))
-        rc = base_err_set(w->err, BASE_E_INVALID, "%s: counters have no ttl and no writetime",
-                          w->table->name);
+        rc = base_err_set(w->err, BASE_E_INVALID,
+                          "%s: cannot set ttl or writetime on a counter table", w->table->name);
     return rc;
 }
 
@@ -372,9 +372,10 @@ static int insert(struct vtabi_write *w)
     bool wrote = true, wrote_static;
     bool alone = is_static_insert(w);
     if (sqlite3_value_type(w->argv[w->table->column_key]) != SQLITE_NULL)
-        return base_err_set(w->err, BASE_E_INVALID,
-                            "%s: ringlet_key is made of the primary key; don't name it",
-                            w->table->name);
+        return base_err_set(
+            w->err, BASE_E_INVALID,
+            "%s: cannot insert into ringlet_key: it is derived from the primary key",
+            w->table->name);
     int rc = check_dropped(w);
     if (rc == BASE_OK)
         rc = vtabi_counters_check(w->table, w->argv, w->conflict, w->err);
@@ -396,7 +397,8 @@ static int insert(struct vtabi_write *w)
     if (alone && !wrote_static)
         return fail_constraint(
             w, base_err_set(w->err, BASE_E_INVALID,
-                            "%s: give the clustering columns, or a static column", w->table->name));
+                            "%s: INSERT requires the clustering columns or a static column",
+                            w->table->name));
     bool condition = is_conditional_insert(w);
     if (condition && w->has_writetime)
         return base_err_set(w->err, BASE_E_INVALID,
@@ -427,7 +429,7 @@ static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 
 static int fail_invalid_key(const struct vtabi_write *w)
 {
-    return base_err_set(w->err, BASE_E_INVALID, "%s: not a key", w->table->name);
+    return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
 }
 
 /* Splits a ringlet_key value into the partition key, the clustering key and w->counters. Returns
@@ -492,13 +494,14 @@ static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey
 {
     const char *reason = NULL;
     if (w->counters.len)
-        reason = "a row with counters keeps its key";
+        reason = "cannot change the key of a row with counters";
     else if (w->has_writetime)
         reason = "an UPDATE of the primary key cannot set writetime";
     else if (w->old->live.static_row.len && !base_slice_equal(base_buf_view(&w->w->pkey), old_pkey))
-        reason = "the static values of the row belong to its partition and cannot move with it";
+        reason = "cannot move the row to another partition, because its static values belong to "
+                 "the partition";
     return reason ? base_err_set(w->err, BASE_E_INVALID,
-                                 "%s: %s: INSERT the new row and DELETE the old one",
+                                 "%s: %s; INSERT the new row and DELETE the old one",
                                  w->table->name, reason)
                   : BASE_OK;
 }
@@ -567,7 +570,8 @@ static int update_cells(struct vtabi_write *w, struct base_slice pkey, struct ba
     if (rc == BASE_OK)
         rc = vtabi_build_row(w, false, &wrote);
     if (rc == BASE_OK && wrote && !ckey.len)
-        rc = base_err_set(w->err, BASE_E_INVALID, "%s: this row has static columns only",
+        rc = base_err_set(w->err, BASE_E_INVALID,
+                          "%s: cannot set regular columns of a row that has only static values",
                           w->table->name);
     /* Where every column is passed, SET v = v looks the same as not assigning v. */
     if (rc == BASE_OK && !wrote && !wrote_static && w->image.len &&
@@ -594,7 +598,8 @@ static int check_static_key(struct vtabi_write *w, struct base_slice pkey)
     if (rc != BASE_OK || !moves)
         return rc;
     return base_err_set(w->err, BASE_E_INVALID,
-                        "%s: a row with only static values keeps its key: INSERT the new row",
+                        "%s: cannot change the key of a row that has only static values; INSERT "
+                        "the new row instead",
                         w->table->name);
 }
 
@@ -647,7 +652,9 @@ static int prepare_update_from(struct vtabi_write *w, sqlite3_value *old_k, stru
         (sqlite3_value_type(new_k) != SQLITE_BLOB || (size_t)sqlite3_value_bytes(new_k) != len ||
          memcmp(sqlite3_value_blob(new_k), sqlite3_value_blob(old_k), len) != 0))
         return base_err_set(w->err, BASE_E_INVALID,
-                            "%s: ringlet_key is made of the primary key; set that", table->name);
+                            "%s: cannot update ringlet_key: it is derived from the primary key; "
+                            "set the primary key columns instead",
+                            table->name);
     w->image = base_slice(sqlite3_value_blob(image), (size_t)sqlite3_value_bytes(image));
     if (!table->updates_from) {
         vtabi_key_set_clear(&table->updated_keys);

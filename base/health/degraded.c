@@ -10,13 +10,12 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                      "the store stopped writing after a failed write",
                                      "Repair the disk and restart the node."},
     [BASE_DEGRADED_DISK_FULL] = {"disk_full", BASE_E_NOSPACE,
-                                 "the disk is full: writes are refused, reads continue",
+                                 "the disk is full: writes are rejected, reads continue",
                                  "Free some space; writing resumes without a restart."},
-    [BASE_DEGRADED_DISK_STALLED] = {"disk_stalled", BASE_E_STOPPED,
-                                    "a disk operation does not complete",
+    [BASE_DEGRADED_DISK_STALLED] = {"disk_stalled", BASE_E_STOPPED, "a disk operation is stalled",
                                     "Check the disk; the node resumes when it responds."},
     [BASE_DEGRADED_MAINTENANCE_FAILING] = {"maintenance_failing", BASE_OK,
-                                           "a flush, a compaction or an index build fails",
+                                           "a flush, compaction or index build is failing",
                                            "Remove the cause; the job is retried."},
     [BASE_DEGRADED_ISOLATED] = {"isolated", BASE_E_STOPPED,
                                 "no other member has responded since the node started",
@@ -55,7 +54,8 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
                                 "Start the other members; the node in the minority then stops and "
                                 "logs how to replace it."},
     [BASE_DEGRADED_UNREACHABLE] =
-        {"unreachable", BASE_OK, "a member cannot connect to the node, so it takes over no ranges",
+        {"unreachable", BASE_OK,
+         "a member cannot connect to this node, so this node does not take over any ranges",
          "Check the node's certificate, broadcast_address and firewall."},
     [BASE_DEGRADED_SECOND_CLUSTER] =
         {"second_cluster", BASE_E_STOPPED,

@@ -253,7 +253,7 @@ struct page_source {
 static int fail_corrupt(struct page_source *s, struct base_err *err)
 {
     s->at_end = s->items_ended = true;
-    return base_err_set(err, BASE_E_CORRUPT, "a page between nodes cannot be read");
+    return base_err_set(err, BASE_E_CORRUPT, "malformed internode page");
 }
 
 static int page_partition(struct base_source *source, struct base_partition *out,
@@ -340,7 +340,7 @@ int base_page_source(struct base_slice page, bool reversed, const struct base_pa
     *out = NULL;
     struct page_source *s = malloc(sizeof *s + key_size);
     if (!s)
-        return base_err_no_memory(err, "a page");
+        return base_err_no_memory(err, "page");
     *s = (struct page_source){.source = {&page_source_ops},
                               .in = base_reader(page),
                               .reversed = reversed,

@@ -209,9 +209,9 @@ static void put_item(struct base_page_writer *w, const struct base_item *item,
 static int too_large(int rc, size_t bytes, struct base_err *err)
 {
     return rc == BASE_E_LIMIT
-               ? base_err_set(err, rc, "a row of %zu bytes does not fit a message between nodes",
+               ? base_err_set(err, rc, "a row of %zu bytes does not fit in an internode message",
                               bytes)
-               : base_err_set(err, rc, "a page: %s", base_err_words(rc));
+               : base_err_set(err, rc, "encode page: %s", base_err_words(rc));
 }
 
 /* Reserves space for an item, and for its partition record if that is not written yet. Sets
@@ -268,7 +268,7 @@ static int add_items(struct base_page_writer *w, struct base_source *source,
             return rc;
         if (item.kind == BASE_ITEM_ROW) {
             if ((rc = canonicalize_row(w, item.row, &row, &live)) != BASE_OK)
-                return base_err_set(err, rc, "a page: a row cannot be read");
+                return base_err_set(err, rc, "encode page: cannot read a row");
             if (!row.len)
                 continue;
         } else if (!purge_marker(w, &item)) {
@@ -303,7 +303,7 @@ static int begin_partition(struct base_page_writer *w, const struct base_partiti
         partition->static_row = base_buf_view(static_row);
     }
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "a page: a static row: %s", base_err_words(rc));
+        return base_err_set(err, rc, "encode page: static row: %s", base_err_words(rc));
     /* Every page of a partition includes its deletion, because another replica may have rows that
      * it covers. It also includes the static row while more rows are wanted, because each page may
      * come from different replicas, and the one with the newest static row may have none of the
@@ -447,7 +447,7 @@ int base_page_finish(struct base_page_writer *w, const struct base_page_end *end
     if (rc == BASE_OK)
         return rc;
     w->out->len = w->start;
-    return base_err_set(err, rc, "a page: %s", base_err_words(rc));
+    return base_err_set(err, rc, "encode page: %s", base_err_words(rc));
 }
 
 void base_page_abandon(struct base_page_writer *w)

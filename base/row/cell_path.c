@@ -39,7 +39,8 @@ int base_path_get(const struct base_type *type, const struct base_cell *cell,
         return rc;
     if (position != 0 || base_reader_left(&in) != 0) {
         scratch->len = start;
-        return base_err_set(err, BASE_E_CORRUPT, "a cell's path of %zu bytes is not one element",
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "malformed cell path: its %zu bytes are not exactly one element",
                             cell->path.len);
     }
     *element = base_slice(scratch->data + start, scratch->len - start);

@@ -177,23 +177,23 @@ static int check_column(const struct base_condition *c, const struct base_table 
 {
     const struct base_column *column = base_table_column_by_id(table, c->column);
     if (!column || (column->kind != BASE_COLUMN_REGULAR && column->kind != BASE_COLUMN_STATIC))
-        return base_err_set(err, BASE_E_INVALID,
-                            "a condition is on a column that the table does not have");
+        return base_err_set(err, BASE_E_INVALID, "condition refers to an unknown column");
     const struct base_type *compared = compared_type(c, column->type);
     const struct base_type *type = compared ? operand_type(c, compared) : NULL;
     if (!type || (column->kind == BASE_COLUMN_STATIC) != (c->ckey.len == 0) ||
         column->type->kind == BASE_TYPE_COUNTER)
-        return base_err_set(err, BASE_E_INVALID, "a condition does not fit the column %.*s",
+        return base_err_set(err, BASE_E_INVALID, "condition is not valid for column %.*s",
                             BASE_SLICE_ARG(column->name));
     struct base_reader operands = c->operands;
     for (uint64_t i = 0; i < c->operand_count; i++) {
         struct base_condition_operand operand;
         if (!next_operand(&operands, &operand) || (operand.is_null && !takes_null(c->op)))
-            return base_err_set(err, BASE_E_INVALID, "a condition on %.*s compares with null",
+            return base_err_set(err, BASE_E_INVALID,
+                                "invalid comparison with null in condition on %.*s",
                                 BASE_SLICE_ARG(column->name));
         int rc = operand.is_null ? BASE_OK : base_value_validate(type, operand.value, err);
         if (rc != BASE_OK)
-            return base_err_wrap(err, rc, "a condition on %.*s", BASE_SLICE_ARG(column->name));
+            return base_err_wrap(err, rc, "condition on %.*s", BASE_SLICE_ARG(column->name));
     }
     return check_path(c, column->type, err);
 }
@@ -204,17 +204,18 @@ int base_conditions_check(struct base_slice conditions, const struct base_table 
     struct base_reader in = base_reader(conditions);
     uint64_t count;
     if (!base_get_varint(&in, &count) || count == 0)
-        return base_err_set(err, BASE_E_INVALID, "there are no conditions, or they are damaged");
+        return base_err_set(err, BASE_E_INVALID, "conditions are missing or malformed");
     for (uint64_t i = 0; i < count; i++) {
         struct base_condition c;
         if (!base_condition_decode(&in, &c))
-            return base_err_set(err, BASE_E_INVALID, "the conditions are damaged");
+            return base_err_set(err, BASE_E_INVALID, "malformed conditions");
         int rc = c.kind == BASE_CONDITION_COLUMN ? check_column(&c, table, err) : BASE_OK;
         if (rc != BASE_OK)
             return rc;
     }
-    return base_reader_left(&in) ? base_err_set(err, BASE_E_INVALID, "bytes follow the conditions")
-                                 : BASE_OK;
+    return base_reader_left(&in)
+               ? base_err_set(err, BASE_E_INVALID, "unexpected bytes after the conditions")
+               : BASE_OK;
 }
 
 bool base_conditions_current_check(struct base_slice current)
@@ -253,7 +254,7 @@ int base_conditions_slices(struct base_arena *arena, struct base_slice condition
     *out = (struct base_slices){0};
     if (!base_get_varint(&in, &count) || count > conditions.len ||
         (mutation.len && !base_mutation_decode(&bytes, &m)))
-        return base_err_set(err, BASE_E_CORRUPT, "the conditions are damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed conditions");
     size_t n = 0, kept = 0;
     struct base_range *ranges =
         base_arena_alloc(arena, (size_t)(count + m.row_count + 1) * sizeof *ranges);
@@ -262,13 +263,13 @@ int base_conditions_slices(struct base_arena *arena, struct base_slice condition
     for (uint64_t i = 0; i < count; i++) {
         struct base_condition c;
         if (!base_condition_decode(&in, &c))
-            return base_err_set(err, BASE_E_CORRUPT, "the conditions are damaged");
+            return base_err_set(err, BASE_E_CORRUPT, "malformed conditions");
         if (c.ckey.len)
             ranges[n++] = (struct base_range){c.ckey, c.ckey};
     }
     while (m.row_count-- > 0) {
         if (!base_mutation_row(&m.rows, &ckey, &row))
-            return base_err_set(err, BASE_E_CORRUPT, "the mutation is damaged");
+            return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         ranges[n++] = (struct base_range){ckey, ckey};
     }
     if (n)
@@ -290,7 +291,7 @@ struct evaluator {
 
 static int corrupt_row(struct evaluator *j)
 {
-    return base_err_set(j->err, BASE_E_CORRUPT, "a row that a condition looks at is damaged");
+    return base_err_set(j->err, BASE_E_CORRUPT, "cannot evaluate condition: corrupt row");
 }
 
 /* Looks up the element that the condition names in a multi-cell column. */
@@ -527,7 +528,8 @@ int base_conditions_evaluate(struct base_slice conditions, const struct base_tab
     if (rc == BASE_OK && !*hold) {
         rc = put_current(conditions, rows, row_count, current);
         if (rc != BASE_OK)
-            rc = base_err_set(err, rc, "what a condition found: %s", base_err_words(rc));
+            rc = base_err_set(err, rc, "return the current values of a failed condition: %s",
+                              base_err_words(rc));
     }
     if (rc != BASE_OK) {
         *hold = false;

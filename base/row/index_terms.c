@@ -205,14 +205,14 @@ int base_index_check_row(const struct base_table *table, struct base_slice encod
     if (table->index_count == 0 || encoded.len < BASE_KEY_LEN_MAX / 2)
         return BASE_OK;
     if (!base_row_decode(encoded, &row))
-        return base_err_set(err, BASE_E_CORRUPT, "a row that cannot be read");
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     base_buf_init(&scratch, SCRATCH_LEN_MAX);
     struct base_cells it = base_cells_begin(&row);
     while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0)
         if (!(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
             rc = check_cell(table, &cell, &scratch, err);
     base_buf_fini(&scratch);
-    return more < 0 ? base_err_set(err, BASE_E_CORRUPT, "a row that cannot be read") : rc;
+    return more < 0 ? base_err_set(err, BASE_E_CORRUPT, "corrupt row") : rc;
 }
 
 int base_index_check_operand(const struct base_table *table, uint32_t column,

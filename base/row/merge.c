@@ -287,7 +287,7 @@ static int next_single(struct merge *m, struct base_item *out, struct base_err *
             struct base_slice row = out->row;
             rc = resolve(m, &row, 1, m->covering, &m->rows_scratch, &out->row);
             if (rc != BASE_OK)
-                return merge_error(m, out, err, rc, "a row cannot be read");
+                return merge_error(m, out, err, rc, "cannot read row");
             if (out->row.len)
                 return BASE_OK;
         } else if (out->kind == BASE_ITEM_MARKER) {
@@ -295,12 +295,12 @@ static int next_single(struct merge *m, struct base_item *out, struct base_err *
             input->item = *out;
             if (!cross_markers(m, &input, 1))
                 return merge_error(m, out, err, BASE_E_CORRUPT,
-                                   "a range deletion's markers do not fit");
+                                   "mismatched range tombstone markers");
             if (marker_visible(m, entered, input->item.ckey, out))
                 return BASE_OK;
         } else {
             if (!base_deletion_is_none(input->open))
-                return merge_error(m, out, err, BASE_E_CORRUPT, "a range deletion is not closed");
+                return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
             m->at_end = true;
             return BASE_OK;
         }
@@ -318,7 +318,7 @@ static int advance_group(struct merge *m, struct base_item *out, struct base_err
         if (input->item.kind != BASE_ITEM_END)
             queue_put(&m->rows, input, input->item.ckey, m->options.reversed);
         else if (!base_deletion_is_none(input->open))
-            return merge_error(m, out, err, BASE_E_CORRUPT, "a range deletion is not closed");
+            return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
     }
     m->group_count = 0;
     return BASE_OK;
@@ -341,14 +341,15 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
             struct base_deletion entered = m->open;
             if (!cross_markers(m, m->group, n))
                 return merge_error(m, out, err, BASE_E_CORRUPT,
-                                   "range deletions' markers do not fit");
+                                   "mismatched range tombstone markers");
             if (marker_visible(m, entered, item->ckey, out))
                 return BASE_OK;
             continue;
         }
         for (size_t i = 0; i < n; i++) {
             if (m->group[i]->item.kind != BASE_ITEM_ROW)
-                return merge_error(m, out, err, BASE_E_CORRUPT, "a marker stands at a row's key");
+                return merge_error(m, out, err, BASE_E_CORRUPT,
+                                   "range tombstone marker has the same key as a row");
             m->versions[i] = m->group[i]->item.row;
         }
         *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = item->ckey};
@@ -365,7 +366,7 @@ static int merge_next(struct base_source *src, struct base_item *out, struct bas
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     if (BASE_UNLIKELY(m->failed)) {
         *out = (struct base_item){.kind = BASE_ITEM_END};
-        return base_err_set(err, m->failed, "the source ended with an earlier error");
+        return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
     }
     if (BASE_UNLIKELY(m->has_first)) {
         m->has_first = false;
@@ -412,7 +413,7 @@ static int merge_static(struct merge *m, struct base_partition *out, struct base
     int rc =
         resolve(m, m->versions, n, m->partition_deletion, &m->static_scratch, &out->static_row);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "merge of %zu sources: a static row cannot be read", n);
+        return base_err_set(err, rc, "merge of %zu sources: cannot read static row", n);
     return BASE_OK;
 }
 
@@ -445,7 +446,7 @@ static int merge_partition(struct base_source *src, struct base_partition *out,
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
     if (m->failed)
-        return base_err_set(err, m->failed, "the source ended with an earlier error");
+        return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
     for (;;) {
         int rc = next_active(m, err);
         if (rc == BASE_OK && m->active_count == 0) {
@@ -542,7 +543,7 @@ int base_merge_reopen(struct base_source *merge, struct base_source *const *sour
     m->has_first = false;
     if (!merge_reserve(m, n)) {
         close_sources(sources, n);
-        return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources", n);
+        return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
     }
     m->options = *options;
     m->input_count = m->active_count = n;
@@ -561,7 +562,7 @@ int base_merge_open(struct base_source *const *sources, size_t n,
     struct merge *m = calloc(1, sizeof *m);
     if (!m) {
         close_sources(sources, n);
-        return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources", n);
+        return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
     }
     m->source.ops = &merge_ops;
     base_buf_init(&m->rows_scratch.merged, ROW_LEN_MAX);

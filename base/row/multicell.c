@@ -13,7 +13,7 @@ static int fail(const struct base_type *type, int rc, struct base_err *err)
 {
     char name[200];
     if (rc == BASE_E_CORRUPT)
-        return base_err_set(err, rc, "damaged cell of a %s",
+        return base_err_set(err, rc, "corrupt cell of type %s",
                             basei_type_text(type, name, sizeof name));
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
                         base_err_words(rc));
@@ -74,7 +74,7 @@ static int next_path(struct base_explode *it, struct base_slice key, struct base
         return rc;
     cell->path = base_buf_view(&it->path);
     if (it->index && base_slice_compare(base_buf_view(&it->path_before), cell->path) >= 0)
-        return base_err_set(err, BASE_E_INVALID, "the elements of a %s are not sorted, each once",
+        return base_err_set(err, BASE_E_INVALID, "the elements of a %s must be sorted and unique",
                             base_type_traits[it->type->kind]->name);
     if (!exact)
         cell->path_original = key;
@@ -246,11 +246,11 @@ static int put_total(struct base_slice context, struct base_buf *scratch, struct
     uint8_t bytes[8];
     int64_t total;
     if (!base_counter_total(context, &total))
-        return base_err_set(err, BASE_E_CORRUPT, "damaged counter");
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt counter");
     base_put_be64(bytes, (uint64_t)total);
     int rc = base_buf_put(scratch, bytes, sizeof bytes);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "a counter: %s", base_err_words(rc));
+        return base_err_set(err, rc, "counter value: %s", base_err_words(rc));
     *value = base_slice(scratch->data + scratch->len - sizeof bytes, sizeof bytes);
     return BASE_OK;
 }
@@ -269,7 +269,7 @@ int base_row_column(struct base_slice encoded, uint32_t column, const struct bas
     if (encoded.len == 0)
         return BASE_OK;
     if (!base_row_decode(encoded, &row))
-        return base_err_set(err, BASE_E_CORRUPT, "damaged row");
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     struct base_cells it = base_cells_begin(&row);
     if (many)
         rc = base_implode_begin(&implode, type, scratch, err);
@@ -287,7 +287,7 @@ int base_row_column(struct base_slice encoded, uint32_t column, const struct bas
         }
     }
     if (rc == BASE_OK && n < 0)
-        rc = base_err_set(err, BASE_E_CORRUPT, "damaged cells");
+        rc = base_err_set(err, BASE_E_CORRUPT, "corrupt cells");
     if (rc != BASE_OK || !many)
         return rc;
     rc = base_implode_end(&implode, is_null, err);

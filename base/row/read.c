@@ -62,19 +62,19 @@ static int prepare_filter(const struct base_rows *rows, const struct base_filter
     base_buf_init(&out->path_buf, BASE_PATH_LEN_MAX);
     if (!out->column)
         return base_err_set(err, BASE_E_INVALID,
-                            "condition on column %u, which table %.*s does not have",
+                            "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
     const struct base_type *type = out->column->type;
     if (!op_fits(filter->op, type))
         return base_err_set(err, BASE_E_INVALID,
-                            "condition %d does not fit the type of column %.*s", (int)filter->op,
-                            BASE_SLICE_ARG(out->column->name));
+                            "filter operator %d is not valid for the type of column %.*s",
+                            (int)filter->op, BASE_SLICE_ARG(out->column->name));
     if (base_type_is_multicell(type) && wants_path(filter->op, type)) {
         struct base_slice element =
             filter->op == BASE_FILTER_ENTRY ? filter->element : filter->operand;
         int rc = base_path_put(type, element, &out->path_buf, NULL, err);
         if (rc != BASE_OK)
-            return base_err_wrap(err, rc, "condition on column %.*s",
+            return base_err_wrap(err, rc, "filter on column %.*s",
                                  BASE_SLICE_ARG(out->column->name));
         out->path = base_buf_view(&out->path_buf);
     }
@@ -95,7 +95,8 @@ static int prepare_filters(struct base_rows *rows, struct base_err *err)
 {
     rows->filters = calloc(rows->cmd->filter_count, sizeof *rows->filters);
     if (!rows->filters)
-        return base_err_set(err, BASE_E_NOMEM, "%zu conditions", rows->cmd->filter_count);
+        return base_err_set(err, BASE_E_NOMEM, "prepare %zu filters: out of memory",
+                            rows->cmd->filter_count);
     for (size_t i = 0; i < rows->cmd->filter_count; i++) {
         int rc = prepare_filter(rows, &rows->cmd->filters[i], &rows->filters[i], err);
         if (rc != BASE_OK) {
@@ -248,9 +249,10 @@ static int clustering_holds(struct base_rows *rows, const struct base_rows_filte
         if (rc != BASE_OK)
             return rc;
         if (position != 0)
-            return base_err_set(err, BASE_E_CORRUPT,
-                                "a row's key of table %.*s has %zu components of %zu",
-                                BASE_SLICE_ARG(table->name), i, table->clustering_count);
+            return base_err_set(
+                err, BASE_E_CORRUPT,
+                "corrupt clustering key in table %.*s: found %zu components, expected %zu",
+                BASE_SLICE_ARG(table->name), i, table->clustering_count);
     }
     return value_holds(f, base_buf_view(&rows->scratch), holds);
 }
@@ -263,7 +265,7 @@ static int partition_key_holds(struct base_rows *rows, const struct base_rows_fi
     *holds = false;
     size_t count = table->partition_key_count;
     if (count > BASE_COUNT(few) && !(values = calloc(count, sizeof *values)))
-        return base_err_set(err, BASE_E_NOMEM, "a partition key's values");
+        return base_err_set(err, BASE_E_NOMEM, "split partition key: out of memory");
     base_buf_reset(&rows->scratch);
     int rc = base_pkey_decode(rows->partition.pkey, &rows->scratch, err);
     if (rc == BASE_OK)
@@ -298,8 +300,7 @@ static int filters_hold(struct base_rows *rows, const struct base_item *row, boo
         else
             rc = cells_hold(f, row ? row->row : rows->partition.static_row, hold);
         if (rc != BASE_OK)
-            return base_err_wrap(err, rc, "condition on column %.*s",
-                                 BASE_SLICE_ARG(f->column->name));
+            return base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(f->column->name));
     }
     return BASE_OK;
 }
@@ -349,7 +350,7 @@ static int keep_last(struct base_rows *rows, bool holds, struct base_err *err)
         rc = base_buf_put_slice(&rows->last_static, rows->partition.static_row);
     rows->holds = holds && rc == BASE_OK;
     return rc == BASE_OK ? BASE_OK
-                         : base_err_set(err, rc, "a partition's key: %s", base_err_words(rc));
+                         : base_err_set(err, rc, "copy partition key: %s", base_err_words(rc));
 }
 
 /* Returns the held-back static row, after the next page turned out not to continue its
@@ -482,7 +483,7 @@ static bool charge_budget(struct base_filtered *f, struct base_slice pkey, struc
 
 static int out_of_budget(int rc, struct base_err *err)
 {
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "conditions: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "evaluate filters: %s", base_err_words(rc));
 }
 
 /* Finds the partition's next matching row. Yields END at the partition's end or when the budget is
@@ -598,7 +599,7 @@ static int check_operand(const struct base_filter *filter, const struct base_col
         int rc = BASE_OK;
         while (rc == BASE_OK && base_reader_left(&in))
             rc = base_get_bytes(&in, &one) ? base_value_validate(type, one, err)
-                                           : base_err_set(err, BASE_E_INVALID, "a list cut short");
+                                           : base_err_set(err, BASE_E_INVALID, "truncated list");
         return rc;
     }
     case BASE_FILTER_EQ:
@@ -609,7 +610,7 @@ static int check_operand(const struct base_filter *filter, const struct base_col
     case BASE_FILTER_GE:
         return base_value_validate(type, filter->operand, err);
     }
-    return base_err_set(err, BASE_E_INVALID, "condition %d is none", (int)filter->op);
+    return base_err_set(err, BASE_E_INVALID, "unknown filter operator %d", (int)filter->op);
 }
 
 int base_filter_check(const struct base_filter *filter, const struct base_table *table,
@@ -618,14 +619,14 @@ int base_filter_check(const struct base_filter *filter, const struct base_table 
     const struct base_column *column = base_table_column_by_id(table, filter->column);
     if (!column)
         return base_err_set(err, BASE_E_NOTFOUND,
-                            "condition on column %u, which table %.*s does not have",
+                            "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
     if (!op_fits(filter->op, column->type))
         return base_err_set(err, BASE_E_INVALID,
-                            "condition %d does not fit the type of column %.*s", (int)filter->op,
-                            BASE_SLICE_ARG(column->name));
+                            "filter operator %d is not valid for the type of column %.*s",
+                            (int)filter->op, BASE_SLICE_ARG(column->name));
     int rc = check_operand(filter, column, err);
     return rc == BASE_OK
                ? rc
-               : base_err_wrap(err, rc, "condition on column %.*s", BASE_SLICE_ARG(column->name));
+               : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(column->name));
 }

@@ -61,7 +61,7 @@ static int copy_options(struct build *b, const struct base_options *from, struct
         return no_memory(b);
     for (size_t i = 0; i < from->count; i++) {
         if (i && base_slice_compare(from->items[i - 1].key, from->items[i].key) >= 0)
-            return base_err_set(b->err, BASE_E_INVALID, "option %.*s: given twice or out of order",
+            return base_err_set(b->err, BASE_E_INVALID, "option %.*s is duplicated or out of order",
                                 BASE_SLICE_ARG(from->items[i].key));
         int rc = copy_slice(b, from->items[i].key, &items[i].key);
         if (rc == BASE_OK)
@@ -87,7 +87,7 @@ static int copy_type(struct build *b, const struct base_type *from, struct type_
 
 static int too_deep(struct build *b)
 {
-    return base_err_set(b->err, BASE_E_LIMIT, "types nest deeper than %d levels",
+    return base_err_set(b->err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
                         BASE_TYPE_DEPTH_MAX);
 }
 
@@ -124,7 +124,7 @@ static int copy_params(struct build *b, const struct base_type *from, struct typ
         shape->height = inner.height > shape->height ? inner.height : shape->height;
         shape->nodes += inner.nodes;
         if (shape->nodes > TYPE_NODES_MAX)
-            return base_err_set(b->err, BASE_E_LIMIT, "a type of more than %d parts",
+            return base_err_set(b->err, BASE_E_LIMIT, "type has too many components (limit %d)",
                                 TYPE_NODES_MAX);
     }
     shape->height++;
@@ -236,7 +236,7 @@ static int copy_type(struct build *b, const struct base_type *from, struct type_
                                    (unsigned)from->kind);
     }
     if (from->param_count != want)
-        return base_err_set(b->err, BASE_E_INVALID, "a type of kind 0x%02x has wrong parameters",
+        return base_err_set(b->err, BASE_E_INVALID, "invalid parameters for type kind 0x%02x",
                             (unsigned)from->kind);
     struct base_type *to = base_arena_zalloc(b->arena, sizeof *to);
     if (!to)
@@ -261,7 +261,7 @@ static int check_unique(struct build *b, struct base_slice *names, size_t count,
     qsort(names, count, sizeof *names, compare_names);
     for (size_t i = 1; i < count; i++)
         if (base_slice_equal(names[i - 1], names[i]))
-            return base_err_set(b->err, BASE_E_INVALID, "%s %.*s is there twice", what,
+            return base_err_set(b->err, BASE_E_INVALID, "duplicate %s %.*s", what,
                                 BASE_SLICE_ARG(names[i]));
     return BASE_OK;
 }
@@ -270,14 +270,14 @@ static int check_fields(struct build *b, const struct base_user_type *user)
 {
     const struct base_type *type = user->type;
     if (type->kind != BASE_TYPE_UDT || type->frozen || type->param_count == 0)
-        return base_err_set(b->err, BASE_E_INVALID, "a user type needs at least one field");
+        return base_err_set(b->err, BASE_E_INVALID, "a user type must have at least one field");
     struct base_slice *names = base_arena_alloc(&b->scratch, type->param_count * sizeof *names);
     if (!names)
         return no_memory(b);
     for (uint32_t i = 0; i < type->param_count; i++) {
         names[i] = type->field_names[i];
         if (names[i].len == 0 || names[i].len > BASE_COLUMN_NAME_LEN_MAX)
-            return base_err_set(b->err, BASE_E_INVALID, "field %u: a name has 1 to %d bytes",
+            return base_err_set(b->err, BASE_E_INVALID, "field %u: name must be 1 to %d bytes long",
                                 (unsigned)i, BASE_COLUMN_NAME_LEN_MAX);
     }
     return check_unique(b, names, type->param_count, "field");
@@ -296,7 +296,8 @@ static int build_types(struct build *b, const struct base_keyspace *from, struct
         if (user->name.len == 0 || user->name.len > BASE_COLUMN_NAME_LEN_MAX ||
             !base_slice_equal(user->keyspace, from->name) ||
             (i && base_slice_compare(from->types[i - 1].name, user->name) >= 0))
-            rc = base_err_set(b->err, BASE_E_INVALID, "misplaced, misnamed or there twice");
+            rc = base_err_set(b->err, BASE_E_INVALID,
+                              "invalid name, wrong keyspace, duplicate or out of order");
         if (rc == BASE_OK)
             rc = check_fields(b, user);
         if (rc != BASE_OK)
@@ -356,12 +357,13 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
 {
     size_t keys = from->partition_key_count + from->clustering_count;
     if (from->column_count > BASE_COLUMNS_MAX)
-        return base_err_set(b->err, BASE_E_LIMIT, "%zu columns: a table has at most %d",
+        return base_err_set(b->err, BASE_E_LIMIT, "too many columns in table: %zu (limit %d)",
                             from->column_count, BASE_COLUMNS_MAX);
     if (from->partition_key_count == 0 || from->partition_key_count > from->column_count ||
         from->clustering_count > from->column_count || from->static_count > from->column_count ||
         keys + from->static_count > from->column_count)
-        return base_err_set(b->err, BASE_E_INVALID, "no partition key, or columns miscounted");
+        return base_err_set(b->err, BASE_E_INVALID,
+                            "missing partition key or inconsistent column counts");
     if (from->static_count && from->clustering_count == 0)
         return base_err_set(
             b->err, BASE_E_INVALID,
@@ -377,7 +379,7 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
         int rc = BASE_OK;
         if (column->name.len == 0 || column->name.len > BASE_COLUMN_NAME_LEN_MAX ||
             !is_column_in_order(from, i))
-            rc = base_err_set(b->err, BASE_E_INVALID, "misnamed or out of order");
+            rc = base_err_set(b->err, BASE_E_INVALID, "invalid name or out of order");
         if (rc == BASE_OK)
             rc = copy_slice(b, column->name, &columns[i].name);
         if (rc == BASE_OK)
@@ -432,7 +434,7 @@ static int build_gone(struct build *b, struct base_table *table)
         if (back && (!base_slice_equal(back->name, d->name) ||
                      (back->kind == BASE_COLUMN_STATIC) != d->is_static))
             return base_err_set(b->err, BASE_E_INVALID,
-                                "column id %u is used for %.*s and for %.*s", (unsigned)d->id,
+                                "column id %u is used for both %.*s and %.*s", (unsigned)d->id,
                                 BASE_SLICE_ARG(back->name), BASE_SLICE_ARG(d->name));
         for (; at > 0 && gone[at - 1].id > d->id; at--)
             gone[at] = gone[at - 1];
@@ -462,7 +464,7 @@ static int build_ids(struct build *b, struct base_table *table)
                      (index != UINT32_MAX || (uint32_t)ids[i - 1] == UINT32_MAX);
         if (id == 0 || id >= table->next_column_id || twice)
             return base_err_set(b->err, BASE_E_INVALID,
-                                "column id %u is used twice or out of range", (unsigned)id);
+                                "column id %u is duplicated or out of range", (unsigned)id);
         if (index != UINT32_MAX)
             by_id[n++] = (uint16_t)index;
     }
@@ -532,7 +534,7 @@ static int build_table(struct build *b, const struct base_table *from,
     int rc = BASE_OK;
     if (!base_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
         base_uuid_equal(from->id, zero))
-        rc = base_err_set(b->err, BASE_E_INVALID, "misnamed, misplaced or without an id");
+        rc = base_err_set(b->err, BASE_E_INVALID, "invalid name, wrong keyspace or missing id");
     if (rc == BASE_OK)
         rc = copy_slice(b, from->keyspace, &to->keyspace);
     if (rc == BASE_OK)
@@ -564,7 +566,7 @@ static int build_keyspace(struct build *b, const struct base_keyspace *from,
                           struct base_keyspace *to, size_t *view_count)
 {
     if (!base_name_valid(from->name))
-        return base_err_set(b->err, BASE_E_INVALID, "keyspace %.*s: misnamed",
+        return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
                             BASE_SLICE_ARG(from->name));
     b->from = from;
     to->durable_writes = from->durable_writes;
@@ -582,7 +584,7 @@ static int build_keyspace(struct build *b, const struct base_keyspace *from,
     for (size_t i = 0; i < from->table_count; i++) {
         if (i && base_slice_compare(from->tables[i - 1]->name, from->tables[i]->name) >= 0)
             return base_err_set(b->err, BASE_E_INVALID,
-                                "table %.*s.%.*s is there twice or out of order",
+                                "table %.*s.%.*s is duplicated or out of order",
                                 BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(from->tables[i]->name));
         rc = build_table(b, from->tables[i], &tables[i]);
         if (rc != BASE_OK)
@@ -641,7 +643,7 @@ int basei_schema_build(const struct basei_draft *draft, struct base_schema **out
     for (size_t i = 0; rc == BASE_OK && i < draft->keyspace_count; i++) {
         const struct base_keyspace *from = &draft->keyspaces[i];
         if (i && base_slice_compare(draft->keyspaces[i - 1].name, from->name) >= 0)
-            rc = base_err_set(err, BASE_E_INVALID, "keyspace %.*s is there twice or out of order",
+            rc = base_err_set(err, BASE_E_INVALID, "keyspace %.*s is duplicated or out of order",
                               BASE_SLICE_ARG(from->name));
         else
             rc = build_keyspace(&b, from, &keyspaces[i], &schema->view_count);

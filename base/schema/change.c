@@ -67,7 +67,7 @@ static int apply_keyspace(struct apply *a)
     }
     if (!c->keyspace_new || !base_slice_equal(c->keyspace_new->name, c->keyspace))
         return base_err_set(a->err, BASE_E_INVALID,
-                            "keyspace %.*s: the change holds no such keyspace",
+                            "schema change contains no definition of keyspace %.*s",
                             BASE_SLICE_ARG(c->keyspace));
     if (c->kind == BASE_CHANGE_KEYSPACE_CREATE) {
         bool found;
@@ -146,10 +146,11 @@ static int check_type_altered(struct apply *a, const struct base_type *from,
     bool kept = to->param_count >= from->param_count;
     for (uint32_t i = 0; kept && i < from->param_count; i++)
         kept = type_same(from->params[i], to->params[i]);
-    return kept ? BASE_OK
-                : base_err_set(a->err, BASE_E_INVALID,
-                               "type " NAME_FMT ": a field may be added or renamed, no more",
-                               NAME_ARG(a));
+    return kept
+               ? BASE_OK
+               : base_err_set(a->err, BASE_E_INVALID,
+                              "cannot alter type " NAME_FMT ": fields can only be added or renamed",
+                              NAME_ARG(a));
 }
 
 static int apply_type(struct apply *a)
@@ -169,7 +170,8 @@ static int apply_type(struct apply *a)
                   !base_slice_equal(c->type_new->keyspace, c->keyspace) ||
                   !base_slice_equal(c->type_new->name, c->name)))
         return base_err_set(a->err, BASE_E_INVALID,
-                            "type " NAME_FMT ": the change holds no such type", NAME_ARG(a));
+                            "schema change contains no definition of type " NAME_FMT "",
+                            NAME_ARG(a));
     int rc = drop     ? check_type_unused(a, at)
              : create ? BASE_OK
                       : check_type_altered(a, ks->types[at].type, c->type_new);
@@ -219,27 +221,29 @@ static int check_table_altered(struct apply *a, const struct base_table *from,
                             NAME_ARG(a));
     if (from->partition_key_count != to->partition_key_count ||
         from->clustering_count != to->clustering_count)
-        fault = "the primary key's columns may not change";
+        fault = "cannot change the primary key columns";
     else if (to->next_column_id < from->next_column_id)
-        fault = "column ids may not be used again";
+        fault = "cannot reuse column ids";
     for (size_t i = 0; !fault && i < from->dropped_count; i++)
         if (!find_dropped(to, from->dropped[i].id))
-            fault = "a dropped column is forgotten";
+            fault = "cannot remove the record of a dropped column";
     for (size_t i = 0; !fault && i < from->column_count; i++) {
         const struct base_column *x = &from->columns[i], *y = base_table_column_by_id(to, x->id);
         if (!y && from->view_count)
-            fault = "a column is gone, and there are materialized views";
+            fault = "cannot drop a column from a table that has materialized views";
         else if (!y && (x->kind == BASE_COLUMN_STATIC || x->kind == BASE_COLUMN_REGULAR))
-            fault = find_dropped(to, x->id) ? NULL : "a column is gone without a record of it";
+            fault = find_dropped(to, x->id)
+                        ? NULL
+                        : "a column was removed without being recorded as dropped";
         else if (!y || y->kind != x->kind || y->position != x->position ||
                  y->descending != x->descending || !type_same(x->type, y->type))
-            fault = "a column's place or type may not change";
+            fault = "cannot change the position or type of a column";
     }
     for (size_t i = 0; !fault && i < to->column_count; i++)
         if (to->columns[i].id < from->next_column_id &&
             !base_table_column_by_id(from, to->columns[i].id) &&
             !is_readded_column(from, &to->columns[i]))
-            fault = "a new column needs a new id";
+            fault = "a new column requires a new id";
     if (!fault)
         fault = basei_indexes_altered(from, to);
     return fault
@@ -280,7 +284,8 @@ static int check_table_change(struct apply *a, const struct base_table *old)
     if (whole && (!c->table_new || !base_slice_equal(c->table_new->keyspace, c->keyspace) ||
                   !base_slice_equal(c->table_new->name, c->name)))
         return base_err_set(a->err, BASE_E_INVALID,
-                            "table " NAME_FMT ": the change holds no such table", NAME_ARG(a));
+                            "schema change contains no definition of table " NAME_FMT "",
+                            NAME_ARG(a));
     if (!whole && !base_uuid_equal(c->table_id, old->id))
         return base_err_set(a->err, BASE_E_STALE,
                             "table " NAME_FMT " was dropped and recreated concurrently",
@@ -390,7 +395,8 @@ int base_schema_apply(const struct base_schema *schema, const struct base_change
     *out = NULL;
     if (change->expected_epoch != schema->epoch)
         return base_err_set(
-            err, BASE_E_STALE, "the schema changed meanwhile: made against epoch %llu, now %llu",
+            err, BASE_E_STALE,
+            "the schema was changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)schema->epoch);
     struct apply a = {.change = change, .keyspace_count = schema->keyspace_count, .err = err};
     base_arena_init(&a.scratch);

@@ -648,7 +648,7 @@ static int end_decoding(struct decoder *d, const char *what, struct base_slice b
     if (d->rc == BASE_OK && base_reader_left(&d->in))
         d->rc = BASE_E_CORRUPT;
     if (d->rc == BASE_E_CORRUPT)
-        return base_err_set(err, d->rc, "%s of %zu bytes: cannot be decoded", what, bytes.len);
+        return base_err_set(err, d->rc, "cannot decode %s of %zu bytes", what, bytes.len);
     if (d->rc != BASE_OK)
         return base_err_set(err, d->rc, "%s: %s", what, base_err_words(d->rc));
     return BASE_OK;
@@ -703,7 +703,7 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     uint8_t version = get_u8(&d);
     if (d.rc == BASE_OK && (version == 0 || version > 2 * FORM_LATEST))
         return base_err_set(err, BASE_E_VERSION,
-                            "schema change: version %u, this program knows 1 to %d",
+                            "schema change: unsupported format version %u (supported: 1 to %d)",
                             (unsigned)version, 2 * FORM_LATEST);
     d.form = (enum form)((version + 1) / 2);
     struct base_change c = {0};
@@ -722,10 +722,10 @@ int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct
     if (d.rc == BASE_OK && d.form != (c.table_new ? format_of_table(c.table_new) : FORM_PLAIN))
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     if (d.rc == BASE_E_VERSION)
-        return base_err_set(err, d.rc,
-                            "change of kind %d: made by a later version: upgrade this "
-                            "node",
-                            (int)c.kind);
+        return base_err_set(
+            err, d.rc,
+            "change of kind %d was written by a later version of Ringlet; upgrade this node",
+            (int)c.kind);
     int rc = end_decoding(&d, "schema change", bytes, err);
     if (rc == BASE_OK)
         *out = c;
@@ -770,7 +770,8 @@ int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct
     int rc;
     uint8_t version = get_u8(&d);
     if (d.rc == BASE_OK && (version < FORM_PLAIN || version > FORM_LATEST)) {
-        rc = base_err_set(err, BASE_E_VERSION, "schema: version %u, this program knows %d to %d",
+        rc = base_err_set(err, BASE_E_VERSION,
+                          "schema: unsupported format version %u (supported: %d to %d)",
                           (unsigned)version, FORM_PLAIN, FORM_LATEST);
         goto out;
     }

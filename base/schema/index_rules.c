@@ -77,22 +77,23 @@ static const char *index_fault(const struct base_table *table, size_t at)
     const struct base_column *column = base_table_column_by_id(table, index->column);
     if (!base_index_name_valid(index->name) ||
         (at && base_slice_compare(table->indexes[at - 1].name, index->name) >= 0))
-        return "misnamed, there twice or out of order";
+        return "invalid name, duplicate or out of order";
     if (index->id == 0 || index->id >= table->next_index_id)
-        return "an id out of range";
+        return "id is out of range";
     for (size_t i = 0; i < at; i++)
         if (table->indexes[i].id == index->id)
-            return "an id that is used twice";
+            return "duplicate id";
     if (!column)
-        return "a column that the table does not have";
-    return base_index_fits(table, column, index->target) ? NULL
-                                                         : "a column that cannot be indexed so";
+        return "the indexed column does not exist";
+    return base_index_fits(table, column, index->target)
+               ? NULL
+               : "the column does not support this kind of index";
 }
 
 int basei_indexes_check(const struct base_table *table, struct base_err *err)
 {
     if (table->index_count > BASE_COLUMNS_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "%zu indexes: a table has at most %d",
+        return base_err_set(err, BASE_E_LIMIT, "too many indexes on table: %zu (limit %d)",
                             table->index_count, BASE_COLUMNS_MAX);
     for (size_t i = 0; i < table->index_count; i++) {
         const char *fault = index_fault(table, i);
@@ -133,16 +134,16 @@ int basei_index_names_check(const struct base_keyspace *keyspace, struct base_ar
 const char *basei_indexes_altered(const struct base_table *from, const struct base_table *to)
 {
     if (to->next_index_id < from->next_index_id)
-        return "index ids may not be used again";
+        return "cannot reuse index ids";
     for (size_t i = 0; i < to->index_count; i++) {
         const struct base_index *after = &to->indexes[i], *before = NULL;
         for (size_t k = 0; k < from->index_count; k++)
             if (from->indexes[k].id == after->id)
                 before = &from->indexes[k];
         if (!before && after->id < from->next_index_id)
-            return "a new index needs a new id";
+            return "a new index requires a new id";
         if (before && (before->column != after->column || before->target != after->target))
-            return "an index's column may not change";
+            return "cannot change the column of an index";
     }
     return NULL;
 }

@@ -85,25 +85,26 @@ static const char *validate_view(const struct base_table *view, const struct bas
 {
     size_t keys = view->partition_key_count + view->clustering_count, own = 0;
     if (!table || table->view)
-        return "its table is not there";
+        return "the base table does not exist";
     if (base_table_has_counters(table) || view->static_count || view->index_count)
-        return "a view has no counters, static columns or indexes";
+        return "counters, static columns and indexes are not supported";
     for (size_t i = 0; i < view->column_count; i++) {
         const struct base_column *column = base_table_column_by_id(table, view->columns[i].id);
         if (!column || column->kind == BASE_COLUMN_STATIC ||
             !base_type_equal(column->type, view->columns[i].type))
-            return "a column is not its table's";
+            return "a column does not match the base table";
         if (i >= keys && base_column_is_key(column))
-            return "a column of its table's key is not in its own";
+            return "the primary key must include all primary key columns of the base table";
         own += i < keys && base_column_is_key(column);
     }
     if (own != table->partition_key_count + table->clustering_count || keys > own + 1)
-        return "its key is its table's, and one column more at most";
+        return "the primary key must consist of the base table's primary key columns and at most "
+               "one other column";
     for (size_t i = 0; i < view->view->condition_count; i++) {
         const struct base_view_condition *condition = &view->view->conditions[i];
         const struct base_column *column = base_table_column_by_id(table, condition->column);
         if (!column)
-            return "a condition is about no column";
+            return "a condition refers to an unknown column";
         if ((is_containment(condition) && !is_valid_containment(condition, column)) ||
             (condition->more_columns && !is_valid_multi_column(condition, table, column)))
             return "a condition does not match the columns that it restricts";

@@ -562,7 +562,8 @@ const struct basei_kind basei_kind_date = {
 
 static const char *time_fault(struct base_slice value)
 {
-    return base_get_be64(value.data) < (uint64_t)DAY_NS ? NULL : "not within a day";
+    return base_get_be64(value.data) < (uint64_t)DAY_NS ? NULL
+                                                        : "value is outside the range of one day";
 }
 
 static int time_from_text(const struct basei_kind *kind, struct base_slice text,

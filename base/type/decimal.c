@@ -251,7 +251,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 
 static const char *fault(struct base_slice value)
 {
-    return value.len < 5                          ? "fewer than 5 bytes"
+    return value.len < 5                          ? "value is shorter than 5 bytes"
            : value.len - 4 > BASEI_VARINT_LEN_MAX ? BASEI_VARINT_TOO_LONG
                                                   : NULL;
 }

@@ -282,8 +282,9 @@ static int print(const struct base_duration *duration, struct base_buf *out)
 static const char *fault(struct base_slice value)
 {
     struct base_duration duration;
-    return base_duration_decode(value, &duration) ? NULL
-                                                  : "not months, days and nanoseconds of one sign";
+    return base_duration_decode(value, &duration)
+               ? NULL
+               : "expected months, days and nanoseconds with the same sign";
 }
 
 static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)

@@ -47,7 +47,7 @@ const struct basei_kind basei_kind_tinyint = {
                .empty = BASE_EMPTY_INNER,
                .unreadable = "Unable to make byte from '%.*s'",
                INTEGER_TRAITS},
-    .accepts = "a whole number in -128..127",
+    .accepts = "an integer from -128 to 127",
     .min = INT8_MIN,
     .max = INT8_MAX,
     .stores_length = true,
@@ -63,7 +63,7 @@ const struct basei_kind basei_kind_smallint = {
                .empty = BASE_EMPTY_INNER,
                .unreadable = "Unable to make short from '%.*s'",
                INTEGER_TRAITS},
-    .accepts = "a whole number in -32768..32767",
+    .accepts = "an integer from -32768 to 32767",
     .min = INT16_MIN,
     .max = INT16_MAX,
     .stores_length = true,
@@ -77,7 +77,7 @@ const struct basei_kind basei_kind_int = {
                .size = 4,
                .unreadable = "Unable to make int from '%.*s'",
                INTEGER_TRAITS},
-    .accepts = "a whole number in -2147483648..2147483647",
+    .accepts = "an integer from -2147483648 to 2147483647",
     .min = INT32_MIN,
     .max = INT32_MAX,
     .wrong_size = "Expected 4 or 0 byte int",
@@ -85,7 +85,7 @@ const struct basei_kind basei_kind_int = {
 };
 
 #define LONG                                                                                       \
-    .accepts = "a whole number in -9223372036854775808..9223372036854775807", .min = INT64_MIN,    \
+    .accepts = "an integer from -9223372036854775808 to 9223372036854775807", .min = INT64_MIN,    \
     .max = INT64_MAX, .wrong_size = "Expected 8 or 0 byte long", INTEGER
 #define LONG_TRAITS .size = 8, .unreadable = "Unable to make long from '%.*s'", INTEGER_TRAITS
 

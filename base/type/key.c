@@ -13,7 +13,7 @@
  * case (a vector of texts that each hold one zero byte) 2 serialized bytes are encoded as 5. */
 #define CKEY_OF_ROW_MAX (BASE_KEY_LEN_MAX * 5 / 2 + 5 * BASE_COLUMNS_MAX)
 _Static_assert(CKEY_OF_ROW_MAX + 2 * BASE_KEY_LEN_MAX + 16 < BASE_CKEY_LEN_MAX,
-               "a row's key and a text longer than any");
+               "BASE_CKEY_LEN_MAX must fit a row key plus an over-long text bound");
 
 /* The token hash is Cassandra's Murmur3 (o.a.c.utils.MurmurHash.hash3_x64_128, seed 0, first half).
  *
@@ -157,14 +157,15 @@ int base_pk_split(struct base_slice pk, struct base_slice *values, size_t n, str
             !base_get_u8(&r, &end) || end != 0) {
             memset(values, 0, n * sizeof *values);
             return base_err_set(err, BASE_E_CORRUPT,
-                                "damaged partition key: component %zu of %zu is cut or badly ended",
+                                "corrupt partition key: component %zu of %zu is truncated or has "
+                                "an invalid terminator",
                                 i + 1, n);
         }
     }
     if (base_reader_left(&r)) {
         memset(values, 0, n * sizeof *values);
         return base_err_set(err, BASE_E_CORRUPT,
-                            "damaged partition key: %zu bytes after component %zu",
+                            "corrupt partition key: %zu unexpected bytes after component %zu",
                             base_reader_left(&r), n);
     }
     return BASE_OK;
@@ -217,7 +218,7 @@ int base_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_er
         return BASE_OK;
     pk->len = start;
     if (rc == BASE_E_CORRUPT)
-        return base_err_set(err, rc, "damaged key: %zu bytes that are no partition key", pkey.len);
+        return base_err_set(err, rc, "corrupt partition key (%zu bytes)", pkey.len);
     return base_err_set(err, rc, "partition key: %s", base_err_words(rc));
 }
 
@@ -309,7 +310,7 @@ int base_ckey_put_bound(const struct base_type *type, bool descending, struct ba
         return rc;
     out->len = start;
     return base_err_set(err, BASE_E_LIMIT,
-                        "a clustering value of %zu bytes is too long to look for", value.len);
+                        "clustering value of %zu bytes is too long to use in a lookup", value.len);
 }
 
 /* Decodes a string whose encoding is just its bytes and the terminator. Returns false if it
@@ -366,8 +367,7 @@ int base_ckey_get(const struct base_type *type, bool descending, struct base_rea
     *empty = false;
     *position = 0;
     if (!base_get_u8(in, &byte))
-        return base_err_set(err, BASE_E_CORRUPT,
-                            "damaged clustering key: it ends without a position byte");
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt clustering key: missing position byte");
     switch (byte) {
     case BASE_KEY_NEXT:
         if (get_common(type->kind, descending, in, out))
@@ -390,7 +390,8 @@ int base_ckey_get(const struct base_type *type, bool descending, struct base_rea
     }
     base_reader_fail(in);
     return base_err_set(err, BASE_E_CORRUPT,
-                        "damaged clustering key: byte 0x%02x where a component or its end must be",
+                        "corrupt clustering key: unexpected byte 0x%02x, expected a component or "
+                        "the end of the key",
                         byte);
 }
 

@@ -184,7 +184,7 @@ BASE_MUST int basei_unescape(struct base_reader *in, bool inverted, struct base_
  * no limit, but GMP aborts the process when it runs out of memory, so its operands must stay
  * small. */
 #define BASEI_VARINT_LEN_MAX 65535 /* the maximum length of a key */
-#define BASEI_VARINT_TOO_LONG "longer than the possible bytes 65535"
+#define BASEI_VARINT_TOO_LONG "value exceeds the maximum length of 65535 bytes"
 #define BASEI_DIGITS_MAX 157900
 
 /* A parsed numeric literal: [+-] digits [. digits] [e [+-] digits]. */

@@ -390,7 +390,7 @@ const struct basei_kind basei_kind_varint = {
                .literals = BASE_LITERAL_INTEGER,
                .masked = BASE_SLICE_LIT("\0"),
                .unreadable = "unable to make int from '%.*s'"},
-    .accepts = "a whole number",
+    .accepts = "an integer",
     .reads = {[BASEI_SAME_VALUES] = BASEI_SET(BASE_TYPE_INT) | BASEI_SET(BASE_TYPE_BIGINT) |
                                     BASEI_SET(BASE_TYPE_TIMESTAMP)},
     .fault = fault,

@@ -17,7 +17,7 @@ enum { MARK_END = 0x01, MARK_NULL = 0x02, MARK_EMPTY = 0x03, MARK_VALUE = 0x04 }
 static int report_corrupt(const struct base_type *type, struct base_err *err)
 {
     char text[200];
-    return base_err_set(err, BASE_E_CORRUPT, "damaged %s: its bytes are not a value of the type",
+    return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
                         basei_type_text(type, text, sizeof text));
 }
 

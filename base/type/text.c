@@ -143,12 +143,12 @@ const char *basei_bytes_text(struct base_slice bytes, char *text, size_t size)
 
 static const char *ascii_fault(struct base_slice value)
 {
-    return base_ascii_valid(value) ? NULL : "a byte above 127";
+    return base_ascii_valid(value) ? NULL : "value contains a byte above 127";
 }
 
 static const char *text_fault(struct base_slice value)
 {
-    return basei_text_valid(value) ? NULL : "its bytes are not UTF-8";
+    return basei_text_valid(value) ? NULL : "invalid UTF-8";
 }
 
 static int ascii_refuse(struct base_slice value, struct base_err *err)

@@ -246,7 +246,7 @@ static int check_key(const struct base_type *type, const struct base_type *whole
                             whole == type ? "" : basei_type_text(whole, text, sizeof text));
     if (base_type_is_multicell(type))
         return base_err_set(err, BASE_E_INVALID,
-                            "%s is not frozen: a primary key column needs frozen<%s>",
+                            "%s is not frozen: a primary key column requires frozen<%s>",
                             basei_type_text(type, text, sizeof text), text);
     for (uint32_t i = 0; i < type->param_count; i++) {
         int rc = check_key(type->params[i], whole, err);

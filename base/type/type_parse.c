@@ -19,7 +19,7 @@ struct parser {
 static int fail(struct parser *p, const char *expected)
 {
     char text[200];
-    return base_err_set(p->err, BASE_E_SYNTAX, "type %s: %s expected at character %zu",
+    return base_err_set(p->err, BASE_E_SYNTAX, "invalid type %s: expected %s at character %zu",
                         basei_bytes_text(p->text, text, sizeof text), expected, p->at + 1);
 }
 
@@ -142,9 +142,9 @@ static int number(struct parser *p, uint32_t *out)
          p->at++)
         v = v * 10 + (uint32_t)(p->text.data[p->at] - '0');
     if (p->at == start)
-        return fail(p, "the vector's dimension");
+        return fail(p, "the vector dimension");
     if (v == 0 || v > BASE_VECTOR_DIMENSION_MAX)
-        return base_err_set(p->err, BASE_E_INVALID, "vectors may have 1 to %d dimensions",
+        return base_err_set(p->err, BASE_E_INVALID, "a vector must have 1 to %d dimensions",
                             BASE_VECTOR_DIMENSION_MAX);
     *out = v;
     return BASE_OK;
@@ -186,7 +186,8 @@ static int tuple(struct parser *p, const struct base_type **out)
         if (params[count]->kind == BASE_TYPE_COUNTER)
             return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside tuples");
         if (++count > PARAMS_MAX)
-            return base_err_set(p->err, BASE_E_LIMIT, "a tuple may have %d fields", PARAMS_MAX);
+            return base_err_set(p->err, BASE_E_LIMIT, "a tuple can have at most %d fields",
+                                PARAMS_MAX);
     } while (accept_char(p, ','));
     return accept_char(p, '>') ? make(p, BASE_TYPE_TUPLE, params, count, out)
                                : fail(p, "',' or '>'");
@@ -280,7 +281,7 @@ static int parse_one(struct parser *p, const struct base_type **out)
         for (size_t i = 0; i < BASE_COUNT(kinds); i++)
             if (base_slice_equal(name, base_slice_str(kinds[i].name)))
                 return collection(p, kinds[i].kind, out);
-        return base_err_set(p->err, BASE_E_SYNTAX, "type %.*s takes no parameters",
+        return base_err_set(p->err, BASE_E_SYNTAX, "type %.*s does not accept parameters",
                             BASE_SLICE_ARG(name));
     }
     *out = quoted ? NULL : scalar_by_name(name);
@@ -290,7 +291,7 @@ static int parse_one(struct parser *p, const struct base_type **out)
 static int parse_type(struct parser *p, const struct base_type **out)
 {
     if (++p->depth > BASE_TYPE_DEPTH_MAX)
-        return base_err_set(p->err, BASE_E_LIMIT, "types may be nested %d deep, no deeper",
+        return base_err_set(p->err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
                             BASE_TYPE_DEPTH_MAX);
     int rc = parse_one(p, out);
     p->depth--;
@@ -326,10 +327,10 @@ int base_type_parse(struct base_arena *arena, struct base_slice text,
     int rc = parse_type(&p, &type);
     skip_whitespace(&p);
     if (rc == BASE_OK && p.at < text.len)
-        rc = fail(&p, "the end");
+        rc = fail(&p, "end of input");
     if (rc == BASE_OK &&
         depth_of(type) > BASE_TYPE_DEPTH_MAX) /* resolved UDTs add their own depth */
-        rc = base_err_set(err, BASE_E_LIMIT, "types may be nested %d deep, no deeper",
+        rc = base_err_set(err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
                           BASE_TYPE_DEPTH_MAX);
     if (rc == BASE_OK)
         rc = check_all_nesting(&p, type);

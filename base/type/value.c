@@ -92,7 +92,7 @@ static int validate_scalar(const struct base_type *type, struct base_slice value
     if (value.len == 0 && kind->traits.empty != BASE_EMPTY_INVALID)
         return BASE_OK;
     if (size && value.len != size)
-        return base_err_set(err, BASE_E_INVALID, "not a valid %s: %zu bytes where %zu must be",
+        return base_err_set(err, BASE_E_INVALID, "not a valid %s: got %zu bytes, expected %zu",
                             kind->traits.name, value.len, size);
     const char *fault = kind->fault ? kind->fault(value) : NULL;
     return fault ? refuse(type, err, fault, 0) : BASE_OK;
@@ -113,14 +113,14 @@ static int validate_elements(const struct base_type *type, struct base_slice val
     struct base_elements it;
     const bool nulls = base_type_has_fields(type);
     if (!base_elements_begin(&it, type, value))
-        return refuse(type, err, "its length does not fit its elements", 0);
+        return refuse(type, err, "length does not match the element count", 0);
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
         if (!base_elements_next(&it, &element, &is_null))
-            return refuse(type, err, "it is cut within element ", i + 1);
+            return refuse(type, err, "truncated in element ", i + 1);
         if (is_null && !nulls)
-            return refuse(type, err, "null is not possible inside a collection: element ", i + 1);
+            return refuse(type, err, "null is not allowed inside a collection: element ", i + 1);
         int rc = is_null ? BASE_OK : base_value_validate(base_type_element(type, i), element, err);
         if (rc != BASE_OK) {
             char text[200];
@@ -129,7 +129,8 @@ static int validate_elements(const struct base_type *type, struct base_slice val
         }
     }
     if (base_reader_left(&it.reader))
-        return refuse(type, err, "bytes after its last element: ", base_reader_left(&it.reader));
+        return refuse(type, err,
+                      "unexpected bytes after the last element: ", base_reader_left(&it.reader));
     return BASE_OK;
 }
 

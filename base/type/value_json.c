@@ -99,7 +99,7 @@ static int read_element(struct from_json *f, const struct base_type *parent,
                         struct base_buf *out)
 {
     if (token->kind == BASE_JSON_NULL)
-        return base_err_set(f->err, BASE_E_INVALID, "null is not possible inside a %s",
+        return base_err_set(f->err, BASE_E_INVALID, "null is not allowed inside a %s",
                             base_type_traits[parent->kind]->name);
     size_t at = out->len;
     int rc = basei_element_begin(parent, out);
@@ -110,7 +110,7 @@ static int read_element(struct from_json *f, const struct base_type *parent,
         return rc;
     rc = basei_element_end(parent, type, out, at);
     return rc == BASE_E_INVALID
-               ? base_err_set(f->err, rc, "an empty value is not possible inside a %s",
+               ? base_err_set(f->err, rc, "an empty value is not allowed inside a %s",
                               base_type_traits[parent->kind]->name)
            : rc == BASE_OK ? rc
                            : fail(f, parent, rc);
@@ -128,7 +128,7 @@ static int read_array(struct from_json *f, const struct base_type *type, uint32_
         if (rc != BASE_OK || token.kind == BASE_JSON_ARRAY_END)
             return rc;
         if (*count == most)
-            return base_err_set(f->err, BASE_E_INVALID, "too many elements: the %s takes %u",
+            return base_err_set(f->err, BASE_E_INVALID, "too many elements for %s: expected %u",
                                 base_type_traits[type->kind]->name, most);
         if (is_tuple && token.kind == BASE_JSON_NULL) {
             rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
@@ -179,20 +179,21 @@ static int read_pair(struct from_json *f, const struct base_type *type, struct b
     int rc = base_json_next(&f->reader, &token, f->err);
     if (rc == BASE_OK && token.kind == BASE_JSON_ARRAY_END)
         return base_err_set(f->err, BASE_E_INVALID,
-                            "an entry of a map is [key, value], not an empty array");
+                            "a map entry must be [key, value], not an empty array");
     if (rc == BASE_OK)
         rc = read_element(f, type, type->params[0], &token, out);
     if (rc == BASE_OK)
         rc = base_json_next(&f->reader, &token, f->err);
     if (rc == BASE_OK && token.kind == BASE_JSON_ARRAY_END)
         return base_err_set(f->err, BASE_E_INVALID,
-                            "an entry of a map is [key, value], not a key alone");
+                            "a map entry must be [key, value]; the value is missing");
     if (rc == BASE_OK)
         rc = read_element(f, type, type->params[1], &token, out);
     if (rc == BASE_OK)
         rc = base_json_next(&f->reader, &token, f->err);
     if (rc == BASE_OK && token.kind != BASE_JSON_ARRAY_END)
-        return base_err_set(f->err, BASE_E_INVALID, "an entry of a map is [key, value], no more");
+        return base_err_set(f->err, BASE_E_INVALID,
+                            "a map entry must be [key, value]; found extra elements");
     return rc;
 }
 
@@ -212,7 +213,7 @@ static int read_map(struct from_json *f, const struct base_type *type, bool obje
         } else if (token.kind == BASE_JSON_ARRAY) {
             rc = read_pair(f, type, out);
         } else {
-            rc = base_err_set(f->err, BASE_E_INVALID, "an entry of a map is [key, value]");
+            rc = base_err_set(f->err, BASE_E_INVALID, "a map entry must be [key, value]");
         }
         if (rc != BASE_OK)
             return base_err_wrap(f->err, rc, "entry %u", *count + 1);
@@ -355,8 +356,9 @@ static int read_value(struct from_json *f, const struct base_type *type,
             return refuse(f, type, token->text);
         rc = read_array(f, type, wanted, out, &count);
         if (rc == BASE_OK && count != wanted)
-            rc = base_err_set(f->err, BASE_E_INVALID, "too few elements: the %s takes %u, not %u",
-                              base_type_traits[type->kind]->name, wanted, count);
+            rc =
+                base_err_set(f->err, BASE_E_INVALID, "too few elements for %s: expected %u, got %u",
+                             base_type_traits[type->kind]->name, wanted, count);
         return rc;
     default:
         return read_scalar(f, type, token, out);
@@ -400,7 +402,7 @@ int base_value_from_json(const struct base_type *type, struct base_slice json,
 static int report_corrupt(const struct base_type *type, struct base_err *err)
 {
     char name[200];
-    return base_err_set(err, BASE_E_CORRUPT, "damaged value: its bytes are not a %s",
+    return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
                         basei_type_text(type, name, sizeof name));
 }
 

@@ -22,22 +22,24 @@ int basei_refuse(const struct base_type *type, const struct base_sql_value *in,
     basei_type_text(type, name, sizeof name);
     switch (in->kind) {
     case BASE_SQL_NULL:
-        return base_err_set(err, BASE_E_INVALID, "cannot take NULL as %s: give %s", name, accepts);
+        return base_err_set(err, BASE_E_INVALID, "cannot convert NULL to %s: expected %s", name,
+                            accepts);
     case BASE_SQL_INTEGER:
-        return base_err_set(err, BASE_E_INVALID, "cannot take INTEGER %lld as %s: give %s",
+        return base_err_set(err, BASE_E_INVALID, "cannot convert INTEGER %lld to %s: expected %s",
                             (long long)in->integer, name, accepts);
     case BASE_SQL_REAL:
         basei_double_print(in->real, value);
-        return base_err_set(err, BASE_E_INVALID, "cannot take REAL %s as %s: give %s", value, name,
-                            accepts);
+        return base_err_set(err, BASE_E_INVALID, "cannot convert REAL %s to %s: expected %s", value,
+                            name, accepts);
     case BASE_SQL_BLOB:
-        return base_err_set(err, BASE_E_INVALID, "cannot take BLOB of %zu bytes as %s: give %s",
-                            in->bytes.len, name, accepts);
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot convert BLOB of %zu bytes to %s: expected %s", in->bytes.len,
+                            name, accepts);
     case BASE_SQL_JSON:
     case BASE_SQL_TEXT:
         break;
     }
-    return base_err_set(err, BASE_E_INVALID, "cannot take %s '%s' as %s: give %s",
+    return base_err_set(err, BASE_E_INVALID, "cannot convert %s '%s' to %s: expected %s",
                         in->kind == BASE_SQL_JSON ? "JSON" : "TEXT",
                         basei_bytes_text(in->bytes, value, sizeof value), name, accepts);
 }
@@ -243,9 +245,9 @@ static int report_corrupt(const struct base_type *type, struct base_slice value,
                           struct base_err *err)
 {
     int rc = base_value_validate(type, value, err);
-    return rc == BASE_OK
-               ? base_err_set(err, BASE_E_CORRUPT, "damaged %s", base_type_traits[type->kind]->name)
-               : base_err_wrap(err, BASE_E_CORRUPT, "damaged value");
+    return rc == BASE_OK ? base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
+                                        base_type_traits[type->kind]->name)
+                         : base_err_wrap(err, BASE_E_CORRUPT, "corrupt value");
 }
 
 /* Converts a double to REAL, or to TEXT if it is NaN or infinite. */

@@ -211,7 +211,7 @@ int base_value_to_text(const struct base_type *type, struct base_slice value, st
         return rc;
     out->len = start;
     if (rc == BASE_E_CORRUPT)
-        return base_err_set(err, rc, "damaged value: its bytes are not a %s",
+        return base_err_set(err, rc, "corrupt value of type %s",
                             basei_type_text(type, name, sizeof name));
     return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
                         base_err_words(rc));

@@ -45,12 +45,12 @@ struct change {
 
 static int no_memory(struct change *c)
 {
-    return base_err_no_memory(c->err, "a materialized view");
+    return base_err_no_memory(c->err, "update a materialized view");
 }
 
 static int report_corrupt(struct change *c)
 {
-    return base_err_set(c->err, BASE_E_CORRUPT, "table %.*s.%.*s: a row cannot be read",
+    return base_err_set(c->err, BASE_E_CORRUPT, "table %.*s.%.*s: corrupt row",
                         BASE_SLICE_ARG(c->w->table->keyspace), BASE_SLICE_ARG(c->w->table->name));
 }
 
@@ -319,7 +319,9 @@ static int put_view_row(struct change *c, const struct place *to, const struct b
         return report_corrupt(c);
     if (rc == BASE_OK)
         base_row_end(&row);
-    return rc == BASE_OK ? rc : base_err_set(c->err, rc, "a view's row: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(c->err, rc, "build a materialized view row: %s", base_err_words(rc));
 }
 
 static int put_mutation(struct change *c, const struct place *at, struct base_slice row)
@@ -330,9 +332,10 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
     c->w->count += rc == BASE_OK;
     return rc == BASE_OK
                ? rc
-               : base_err_set(c->err, rc,
-                              "materialized view %.*s.%.*s: one write changes too many of its rows",
-                              BASE_SLICE_ARG(c->view->keyspace), BASE_SLICE_ARG(c->view->name));
+               : base_err_set(
+                     c->err, rc,
+                     "materialized view %.*s.%.*s: a single write changes too many view rows",
+                     BASE_SLICE_ARG(c->view->keyspace), BASE_SLICE_ARG(c->view->name));
 }
 
 static int put_row(struct change *c, const struct place *at, const struct base_cell *place,

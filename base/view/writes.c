@@ -212,7 +212,7 @@ static int change_row(struct walk *walk, struct base_slice ckey, struct base_sli
     if (rc == BASE_OK && walk->after.len && !base_row_decode(base_buf_view(&walk->after), &head))
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
-        return base_err_set(walk->err, rc, "a row of table %.*s: %s",
+        return base_err_set(walk->err, rc, "update materialized views for a row of table %.*s: %s",
                             BASE_SLICE_ARG(walk->w->table->name), base_err_words(rc));
     const struct basei_view_change change = {.pkey = walk->written.pkey,
                                              .ckey = ckey,
@@ -266,7 +266,7 @@ int base_view_update(struct base_view_writer *w, struct base_slice mutations,
         rc = walk.versions ? BASE_OK : BASE_E_NOMEM;
     }
     if (rc != BASE_OK)
-        (void)base_err_set(err, rc, "materialized views: %s", base_err_words(rc));
+        (void)base_err_set(err, rc, "update materialized views: %s", base_err_words(rc));
     if (rc == BASE_OK)
         rc = before->ops->partition(before, &walk.partition, err);
     if (rc == BASE_OK && walk.partition.pkey.len == 0)
@@ -283,7 +283,7 @@ int base_view_put_row(struct base_view_writer *w, struct base_slice pkey, struct
 {
     struct base_row head;
     if (!base_row_decode(row, &head))
-        return base_err_set(err, BASE_E_CORRUPT, "a row of table %.*s cannot be read",
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt row in table %.*s",
                             BASE_SLICE_ARG(w->table->name));
     const struct basei_view_change change = {.pkey = pkey,
                                              .ckey = ckey,

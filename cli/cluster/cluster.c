@@ -54,8 +54,8 @@ static int check_names(const struct job *job)
             known = known || is_chosen(&one, &job->cluster->nodes[n]);
         if (!known)
             return base_err_set(job->err, BASE_E_NOTFOUND,
-                                "there is no node \"%s\" in %s: node1 to node%zu", job->names[i],
-                                job->cluster->dir, job->cluster->node_count);
+                                "node \"%s\" does not exist in %s; expected node1 to node%zu",
+                                job->names[i], job->cluster->dir, job->cluster->node_count);
     }
     return BASE_OK;
 }
@@ -102,11 +102,11 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
         unsigned long count = colon ? strtoul(colon + 1, &end, 10) : 0;
         if (!colon || !is_name(at, (size_t)(colon - at)) || end == colon + 1 ||
             (*end && *end != ',') || count == 0)
-            return base_err_set(err, BASE_E_INVALID,
-                                "--dc takes NAME:COUNT,NAME:COUNT…, as dc1:2,dc2:1, not \"%s\"",
-                                dcs);
+            return base_err_set(
+                err, BASE_E_INVALID,
+                "--dc must be NAME:COUNT,NAME:COUNT… (such as dc1:2,dc2:1), not \"%s\"", dcs);
         if (count + cluster->node_count >= CLI_CLUSTER_NODES_MAX)
-            return base_err_set(err, BASE_E_LIMIT, "--dc %s: at most %d nodes", dcs,
+            return base_err_set(err, BASE_E_LIMIT, "--dc %s: too many nodes (limit %d)", dcs,
                                 CLI_CLUSTER_NODES_MAX - 1);
         for (unsigned rack = 1; rack <= count; rack++)
             add_node(cluster, number++, base_slice(at, (size_t)(colon - at)), rack);
@@ -126,8 +126,8 @@ static int plan(const struct job *job)
             return rc;
         if (job->count && job->count != cluster->node_count)
             return base_err_set(job->err, BASE_E_INVALID,
-                                "-n %u and --dc %s do not agree: that is %zu nodes", job->count,
-                                job->dcs, cluster->node_count);
+                                "-n %u conflicts with --dc %s, which specifies %zu nodes",
+                                job->count, job->dcs, cluster->node_count);
     }
     for (unsigned i = 1; !job->dcs && i <= (job->count ? job->count : NODES_DEFAULT); i++)
         add_node(cluster, i, BASE_SLICE_LIT("datacenter1"), 1);
@@ -181,13 +181,14 @@ static int start_nodes(const struct job *job)
         case CLI_NODE_RUNNING:
             break;
         case CLI_NODE_PAUSED:
-            print_progress(job, "%s is paused: ringlet cluster resume %s\n", node->name,
-                           node->name);
+            print_progress(job, "%s is paused; to resume it, run: ringlet cluster resume %s\n",
+                           node->name, node->name);
             break;
         case CLI_NODE_FOREIGN:
-            rc = base_err_set(job->err, BASE_E_BUSY,
-                              "the data of %s are open in process %ld, which is no ringlet node",
-                              node->name, (long)pid);
+            rc = base_err_set(
+                job->err, BASE_E_BUSY,
+                "the data directory of %s is in use by process %ld, which is not a ringlet node",
+                node->name, (long)pid);
             break;
         case CLI_NODE_STOPPED:
             rc = cli_cluster_spawn(cluster, node, job->err);
@@ -198,7 +199,7 @@ static int start_nodes(const struct job *job)
     if (rc == BASE_OK)
         rc = cli_cluster_wait_ready(cluster, job->err);
     if (rc == BASE_OK && started == 0)
-        print_progress(job, "%s already\n", chosen == 1 ? "it runs" : "all run");
+        print_progress(job, "%s already running\n", chosen == 1 ? "the node is" : "all nodes are");
     else if (rc == BASE_OK)
         print_progress(job, "%zu node%s started in %.2f s, data in %s\n", started,
                        started == 1 ? "" : "s", (double)(node_wall_us() - begin_us) / 1e6,
@@ -217,7 +218,9 @@ static void print_next_steps(const struct job *job)
     const struct cli_cluster *cluster = job->cluster;
     char extension[4096];
     print_progress(job,
-                   "look at it: http://%s:%u/\ngo on in sqlite3:\n  .load %s\n"
+                   "web interface: http://%s:%u/\n"
+                   "to connect from sqlite3:\n"
+                   "  .load %s\n"
                    "  SELECT ringlet_connect('http://%s:%u');\n"
                    "  SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {",
                    cluster->nodes[0].address, cluster->port, cli_extension(extension),
@@ -243,9 +246,13 @@ static void print_next_steps(const struct job *job)
                            count < cluster->rf ? count : cluster->rf);
     }
     if (cluster->is_bound)
-        print_progress(job, "}');\nend it: Ctrl-C\n");
+        print_progress(job, "}');\n"
+                            "to stop: press Ctrl-C\n");
     else
-        print_progress(job, "}');\nend it: ringlet cluster stop --dir %s\n", cluster->dir);
+        print_progress(job,
+                       "}');\n"
+                       "to stop: ringlet cluster stop --dir %s\n",
+                       cluster->dir);
 }
 
 /* Returns EXISTS if the existing cluster differs from the requested one in its port, settings, node
@@ -257,16 +264,17 @@ static int check_same(const struct job *job, const struct cli_cluster *wanted)
     for (size_t i = 0; same && job->dcs && i < cluster->node_count; i++)
         same = strcmp(wanted->nodes[i].dc, cluster->nodes[i].dc) == 0;
     if (job->options->port != cluster->port && job->options->port != 7000)
-        return base_err_set(job->err, BASE_E_EXISTS, "the cluster in %s has port %u, not %u",
+        return base_err_set(job->err, BASE_E_EXISTS, "the cluster in %s uses port %u, not %u",
                             cluster->dir, cluster->port, job->options->port);
     if (job->settings[0] && strcmp(job->settings, cluster->settings) != 0)
         return base_err_set(job->err, BASE_E_EXISTS,
-                            "the cluster in %s has other settings: change %s/nodeN/ringlet.yaml",
+                            "the cluster in %s was created with different settings; to change "
+                            "them, edit %s/nodeN/ringlet.yaml",
                             cluster->dir, cluster->dir);
     if (!same && (job->count || job->dcs))
         return base_err_set(
             job->err, BASE_E_EXISTS,
-            "%s has a cluster of %zu nodes already: ringlet cluster start, add or destroy",
+            "%s already contains a cluster of %zu nodes; use ringlet cluster start, add or destroy",
             cluster->dir, cluster->node_count);
     return BASE_OK;
 }
@@ -299,11 +307,10 @@ static int run_create(const struct job *job)
     if (rc == BASE_OK)
         rc = cli_cluster_lock(cluster, job->err);
     if (rc == BASE_OK && cluster->is_bound && cli_cluster_exists(cluster))
-        rc =
-            base_err_set(job->err, BASE_E_EXISTS,
-                         "%s has a cluster already, and run would remove it in the end: name a new "
-                         "--dir, or none",
-                         cluster->dir);
+        rc = base_err_set(job->err, BASE_E_EXISTS,
+                          "%s already contains a cluster, which \"run\" would delete on exit; "
+                          "specify a new --dir, or omit the option",
+                          cluster->dir);
     if (rc == BASE_OK) {
         rc = check_plan(&planned);
         if (rc != BASE_OK && !cli_cluster_exists(cluster)) { /* leave nothing behind */
@@ -369,10 +376,11 @@ static int stop_nodes(const struct job *job, int first)
         if (ended && (forced || first == SIGKILL)) /* a killed node cannot withdraw its own token */
             net_token_withdraw(node->address, cluster->port);
         if (rc == BASE_OK && !ended)
-            rc = base_err_set(job->err, BASE_E_TIMEOUT, "%s does not end", node->name);
+            rc = base_err_set(job->err, BASE_E_TIMEOUT, "timed out waiting for %s to exit",
+                              node->name);
         else if (rc == BASE_OK)
             print_progress(job, "%s %s\n", node->name,
-                           forced             ? "did not end in 30 s and was killed"
+                           forced             ? "did not exit within 30 s and was killed"
                            : first == SIGKILL ? "killed"
                                               : "stopped");
     }
@@ -398,8 +406,8 @@ static int run_destroy(const struct job *job)
     if (rc == BASE_OK)
         rc = cli_cluster_remove(job->cluster, left, job->err);
     if (rc == BASE_OK && left[0])
-        print_progress(job, "removed the cluster; %s stays, for it holds %s\n", job->cluster->dir,
-                       left);
+        print_progress(job, "removed the cluster; kept %s because it contains %s\n",
+                       job->cluster->dir, left);
     else if (rc == BASE_OK)
         print_progress(job, "removed %s\n", job->cluster->dir);
     job->cluster->node_count = rc == BASE_OK ? 0 : job->cluster->node_count;
@@ -420,12 +428,12 @@ static int set_paused(const struct job *job, bool paused)
             continue;
         if (cli_cluster_state(cluster, node, &pid) == CLI_NODE_STOPPED)
             return base_err_set(job->err, BASE_E_INVALID,
-                                "%s does not run: ringlet cluster start %s", node->name,
-                                node->name);
+                                "%s is not running; to start it, run: ringlet cluster start %s",
+                                node->name, node->name);
         rc = cli_cluster_signal(cluster, node, paused ? SIGSTOP : SIGCONT, job->err);
         if (rc == BASE_OK && !cli_cluster_wait_state(cluster, node, wanted, KILL_TIMEOUT_MS))
             rc = base_err_set(job->err, BASE_E_TIMEOUT, "%s did not %s", node->name,
-                              paused ? "pause" : "go on");
+                              paused ? "pause" : "resume");
         if (rc == BASE_OK)
             print_progress(job, "%s %s\n", node->name, paused ? "paused" : "resumed");
     }
@@ -450,11 +458,12 @@ static int run_add(const struct job *job)
     unsigned number = 0, rack = 1;
     const char *dc = job->dcs ? job->dcs : cluster->nodes[0].dc;
     if (job->name_count)
-        return base_err_set(job->err, BASE_E_INVALID,
-                            "the name of a new node is not chosen: ringlet cluster add");
+        return base_err_set(
+            job->err, BASE_E_INVALID,
+            "ringlet cluster add does not accept a node name; the name is assigned automatically");
     if (!is_name(dc, strlen(dc)))
         return base_err_set(job->err, BASE_E_INVALID,
-                            "add --dc takes the name of one data centre, not \"%s\"", dc);
+                            "add --dc requires the name of one data centre, not \"%s\"", dc);
     for (size_t i = 0; i < cluster->node_count; i++) {
         unsigned n = (unsigned)strtoul(cluster->nodes[i].name + 4, NULL, 10);
         number = n > number ? n : number;
@@ -464,7 +473,8 @@ static int run_add(const struct job *job)
     for (size_t i = 0; i < cluster->node_count; i++)
         racks = racks || strcmp(cluster->nodes[i].rack, "rack1") != 0;
     if (cluster->node_count + 1 >= CLI_CLUSTER_NODES_MAX || number >= CLI_CLUSTER_NODES_MAX)
-        return base_err_set(job->err, BASE_E_LIMIT, "at most %d nodes", CLI_CLUSTER_NODES_MAX - 1);
+        return base_err_set(job->err, BASE_E_LIMIT, "too many nodes (limit %d)",
+                            CLI_CLUSTER_NODES_MAX - 1);
     add_node(cluster, number + 1, base_slice_str(dc), racks ? rack : 1);
     size_t index = cluster->node_count - 1;
     char *name[] = {cluster->nodes[index].name};
@@ -480,9 +490,9 @@ static int run_add(const struct job *job)
     if (cli_cluster_remove_node(cluster, index, &ignored) != BASE_OK)
         fprintf(stderr, "ringlet: %s\n", ignored.text);
     if (rc == BASE_E_STOPPED) /* its log was deleted with its directory */
-        return base_err_set(job->err, rc,
-                            "node%u was not added: it ended; its last words are above", number + 1);
-    return base_err_wrap(job->err, rc, "not added");
+        return base_err_set(
+            job->err, rc, "cannot add node%u: it exited; see its last log lines above", number + 1);
+    return base_err_wrap(job->err, rc, "cannot add the node");
 }
 
 /* Removes a node from the ring. A running node is decommissioned. For a dead node, another node
@@ -494,8 +504,8 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
     if (state == CLI_NODE_RUNNING) {
         int rc = cli_cluster_run_nodetool(cluster, node, "decommission", NULL, job->err);
         if (rc == BASE_OK && !cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, 30000))
-            rc =
-                base_err_set(job->err, BASE_E_TIMEOUT, "%s has left, and does not end", node->name);
+            rc = base_err_set(job->err, BASE_E_TIMEOUT, "%s left the cluster but did not exit",
+                              node->name);
         return rc;
     }
     for (unsigned waited_ms = 0;; waited_ms += POLL_MS) {
@@ -507,8 +517,8 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
         const char *seen = view.seen[node - cluster->nodes];
         if (!by)
             return base_err_set(job->err, BASE_E_UNAVAILABLE,
-                                "%s may be a member, and no node runs that could take it out: "
-                                "ringlet cluster start, or destroy",
+                                "cannot remove %s: it may be a member, and no node is running to "
+                                "remove it from the ring; use ringlet cluster start or destroy",
                                 node->name);
         if (!seen[0])
             return BASE_OK;
@@ -567,9 +577,10 @@ static int run_status(const struct job *job)
                node->rack);
     }
     if (view.by[0] && cluster->port == 7000)
-        printf("Status as %s sees it; more: ringlet status\n", view.by);
+        printf("Status as seen by %s; for details, run: ringlet status\n", view.by);
     else if (view.by[0])
-        printf("Status as %s sees it; more: ringlet --port %u status\n", view.by, cluster->port);
+        printf("Status as seen by %s; for details, run: ringlet --port %u status\n", view.by,
+               cluster->port);
     return BASE_OK;
 }
 
@@ -641,14 +652,15 @@ static int parse_setting(struct job *job, const char *text)
     const char *equals = strchr(text, '=');
     size_t len = equals ? (size_t)(equals - text) : 0;
     if (len == 0 || strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789_.") < len)
-        return cli_usage(job->command, "--set takes NAME=VALUE, an option of nodes, not \"%s\"",
+        return cli_usage(job->command, "--set requires a node option as NAME=VALUE, not \"%s\"",
                          text);
     static const char *const own[] = {
         "cluster_name", "cluster_secret_file",   "dc",    "data",        "listen_address", "rack",
         "rpc_address",  "native_transport_port", "seeds", "storage_port"};
     for (size_t i = 0; i < BASE_COUNT(own); i++)
         if (strlen(own[i]) == len && strncmp(text, own[i], len) == 0)
-            return cli_usage(job->command, "%s is what ringlet cluster sets itself", own[i]);
+            return cli_usage(job->command, "cannot set %s: it is managed by ringlet cluster",
+                             own[i]);
     struct base_buf all;
     base_buf_init(&all, sizeof job->settings - 1);
     int rc = base_buf_printf(&all, "%s%.*s: ", job->settings, (int)len, text);
@@ -668,7 +680,7 @@ static int parse_count(const struct job *job, const char *option, const char *te
     char *end;
     unsigned long n = strtoul(text, &end, 10);
     if (!*text || *text == '-' || *end || n == 0 || n >= CLI_CLUSTER_NODES_MAX)
-        return cli_usage(job->command, "%s takes a number from 1 to %d, not \"%s\"", option,
+        return cli_usage(job->command, "%s must be a number from 1 to %d, not \"%s\"", option,
                          CLI_CLUSTER_NODES_MAX - 1, text);
     *out = (unsigned)n;
     return CLI_OK;
@@ -743,7 +755,7 @@ static int make_temporary(char path[CLI_CLUSTER_PATH_MAX], struct base_err *err)
     const char *root = getenv("TMPDIR");
     snprintf(path, CLI_CLUSTER_PATH_MAX, "%.3000s/ringlet-cluster-XXXXXX",
              root && *root ? root : "/tmp");
-    return mkdtemp(path) ? BASE_OK : base_err_errno(err, "make", path);
+    return mkdtemp(path) ? BASE_OK : base_err_errno(err, "create", path);
 }
 
 int cli_cluster(const struct cli_options *options, const struct cli_command *command, int argc,
@@ -753,20 +765,20 @@ int cli_cluster(const struct cli_options *options, const struct cli_command *com
     struct job job = {.options = options, .command = command, .json = options->json, .err = &err};
     size_t which = 0;
     if (argc == 0)
-        return cli_usage(command, "say what to do");
+        return cli_usage(command, "missing subcommand");
     while (which < BASE_COUNT(subcommands) && strcmp(subcommands[which].name, argv[0]) != 0)
         which++;
     if (which == BASE_COUNT(subcommands))
-        return cli_usage(command, "there is no \"cluster %s\"", argv[0]);
+        return cli_usage(command, "unknown command \"cluster %s\"", argv[0]);
     int rc = parse_arguments(&job, argc, argv);
     if (rc != CLI_OK)
         return rc;
     if (subcommands[which].names == NO_NODE && job.name_count)
-        return cli_usage(command, "cluster %s takes no NODE", argv[0]);
+        return cli_usage(command, "cluster %s does not accept a NODE argument", argv[0]);
     if (subcommands[which].names == SOME_NODES && !job.name_count)
-        return cli_usage(command, "cluster %s needs a NODE, as node2", argv[0]);
+        return cli_usage(command, "cluster %s requires a NODE argument, such as node2", argv[0]);
     if (!subcommands[which].makes && (job.any_port || job.settings[0]))
-        return cli_usage(command, "--any-port and --set are for create and run");
+        return cli_usage(command, "--any-port and --set are only valid with create and run");
     job.cluster = malloc(sizeof *job.cluster);
     if (!job.cluster) {
         base_err_no_memory(&err, NULL);

@@ -158,7 +158,8 @@ static int parse_cluster(struct cli_cluster *cluster, struct base_slice json, co
     uint64_t port = get_u64(json, "port");
     if (get_u64(json, "ringlet_cluster") != 1 || port == 0 || port > 65535 ||
         !get_str(json, "name", cluster->name, sizeof cluster->name))
-        return base_err_set(err, BASE_E_INVALID, "%s is not what ringlet cluster create writes",
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s is not a valid cluster file (as written by ringlet cluster create)",
                             path);
     cluster->port = (unsigned short)port;
     cluster->rf = (unsigned)get_u64(json, "rf");
@@ -174,8 +175,7 @@ static int parse_cluster(struct cli_cluster *cluster, struct base_slice json, co
             !get_str(walk.value, "address", node->address, sizeof node->address) ||
             !get_str(walk.value, "dc", node->dc, sizeof node->dc) ||
             !get_str(walk.value, "rack", node->rack, sizeof node->rack) || !node_is_valid(node))
-            return base_err_set(err, BASE_E_INVALID,
-                                "%s: node %zu is not one that ringlet cluster makes", path,
+            return base_err_set(err, BASE_E_INVALID, "%s: invalid entry for node %zu", path,
                                 cluster->node_count + 1);
         cluster->node_count++;
     }
@@ -211,10 +211,10 @@ int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err)
     base_buf_init(&text, FILE_SIZE_MAX);
     int rc = read_file(path, &text, err);
     if (rc == BASE_E_NOTFOUND)
-        rc = base_err_set(
-            err, rc,
-            "there is no cluster in %s: make one with ringlet cluster create, or name its --dir",
-            cluster->dir);
+        rc = base_err_set(err, rc,
+                          "no cluster found in %s; create one with ringlet cluster create, or "
+                          "specify its directory with --dir",
+                          cluster->dir);
     else if (rc == BASE_OK)
         rc = parse_cluster(cluster, base_buf_view(&text), path, err);
     base_buf_fini(&text);
@@ -247,9 +247,9 @@ int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
 {
     char real[CLI_CLUSTER_PATH_MAX];
     if (mkdir(cluster->dir, 0700) != 0 && errno != EEXIST)
-        return base_err_errno(err, "make", cluster->dir);
+        return base_err_errno(err, "create", cluster->dir);
     if (!realpath(cluster->dir, real))
-        return base_err_errno(err, "look at", cluster->dir);
+        return base_err_errno(err, "resolve path", cluster->dir);
     if (strlen(real) > CLI_CLUSTER_PATH_MAX - 256)
         return base_err_set(err, BASE_E_LIMIT, "the path of %s is too long", cluster->dir);
     snprintf(cluster->dir, sizeof cluster->dir, "%s", real);
@@ -257,10 +257,12 @@ int cli_cluster_make_dir(struct cli_cluster *cluster, struct base_err *err)
         return BASE_OK;
     if (!is_empty(cluster->dir))
         return base_err_set(err, BASE_E_EXISTS,
-                            "%s is there and no cluster: name a new or an empty --dir",
+                            "%s is not empty and does not contain a cluster; specify a new or "
+                            "empty directory with --dir",
                             cluster->dir);
-    return chmod(cluster->dir, 0700) == 0 ? BASE_OK
-                                          : base_err_errno(err, "make private", cluster->dir);
+    return chmod(cluster->dir, 0700) == 0
+               ? BASE_OK
+               : base_err_errno(err, "restrict permissions of", cluster->dir);
 }
 
 int cli_cluster_lock(struct cli_cluster *cluster, struct base_err *err)
@@ -367,7 +369,7 @@ int cli_cluster_make_node(const struct cli_cluster *cluster, const struct cli_cl
     }
     cli_cluster_path(cluster, node, "", path);
     if (rc == BASE_OK && mkdir(path, 0700) != 0 && errno != EEXIST)
-        rc = base_err_errno(err, "make", path);
+        rc = base_err_errno(err, "create", path);
     cli_cluster_path(cluster, node, "ringlet.yaml", path);
     if (rc == BASE_OK && !exists(path))
         rc = make_configuration(cluster, node, err);

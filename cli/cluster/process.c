@@ -190,10 +190,10 @@ bool cli_cluster_child_ended(struct cli_cluster_node *node, char *how, size_t si
         return false;
     node->child = 0;
     if (WIFSIGNALED(status))
-        snprintf(how, size, "was ended by signal %d (%s)", WTERMSIG(status),
+        snprintf(how, size, "was terminated by signal %d (%s)", WTERMSIG(status),
                  strsignal(WTERMSIG(status)));
     else
-        snprintf(how, size, "ended with status %d", WEXITSTATUS(status));
+        snprintf(how, size, "exited with status %d", WEXITSTATUS(status));
     return true;
 }
 
@@ -230,10 +230,10 @@ int cli_cluster_signal(const struct cli_cluster *cluster, const struct cli_clust
     case CLI_NODE_STOPPED:
         return BASE_OK;
     case CLI_NODE_FOREIGN:
-        return base_err_set(
-            err, BASE_E_BUSY,
-            "the data of %s are open in process %ld, which is no ringlet node: end it yourself",
-            node->name, (long)pid);
+        return base_err_set(err, BASE_E_BUSY,
+                            "the data directory of %s is in use by process %ld, which is not a "
+                            "ringlet node; stop that process manually",
+                            node->name, (long)pid);
     case CLI_NODE_RUNNING:
     case CLI_NODE_PAUSED:
         break;

@@ -117,8 +117,8 @@ int cli_cluster_choose_port(struct cli_cluster *cluster, struct base_err *err)
             return BASE_OK;
     }
     return base_err_set(err, BASE_E_BUSY,
-                        "found no port from %d to %d that is free on 127.0.0.1 to 127.0.0.%zu",
-                        FIRST, FIRST + COUNT - 1, cluster->node_count);
+                        "no port from %d to %d is free on 127.0.0.1 to 127.0.0.%zu", FIRST,
+                        FIRST + COUNT - 1, cluster->node_count);
 }
 
 static int check_cql_port(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
@@ -129,9 +129,8 @@ static int check_cql_port(const struct cli_cluster *cluster, const struct cli_cl
     if (can_bind(port, node, &errnum))
         return BASE_OK;
     return base_err_set(err, errnum == EADDRINUSE ? BASE_E_BUSY : base_err_from_errno(errnum),
-                        "%s cannot serve CQL on %s:%u: %s (ss -ltnp 'sport = :%u' names who does: "
-                        "end it, or give this cluster other "
-                        "ports: ringlet --port 7100 cluster create)",
+                        "%s cannot serve CQL on %s:%u: %s (find the process with ss -ltnp 'sport = "
+                        ":%u' and stop it, or use other ports: ringlet --port 7100 cluster create)",
                         node->name, node->address, port, strerror(errnum), port);
 }
 
@@ -153,16 +152,14 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
     if (rc == BASE_OK && pid.len &&
         base_json_get_string(base_buf_view(&answer), "data_directory", &dir) == BASE_OK)
         rc = base_err_set(err, BASE_E_BUSY,
-                          "%s:%u is taken by the ringlet node of %.*s (process %.*s): stop it, or "
-                          "give this cluster "
-                          "another port (ringlet --port 7100 cluster create)",
+                          "%s:%u is in use by the ringlet node of %.*s (process %.*s); stop it, or "
+                          "use another port (ringlet --port 7100 cluster create)",
                           node->address, cluster->port, BASE_SLICE_ARG(base_buf_view(&dir)),
                           BASE_SLICE_ARG(pid));
     else
         rc = base_err_set(err, BASE_E_BUSY,
-                          "%s:%u is taken by another program (ss -ltnp 'sport = :%u' names it): "
-                          "end it, or give this "
-                          "cluster another port (ringlet --port 7100 cluster create)",
+                          "%s:%u is in use by another program; find it with ss -ltnp 'sport = :%u' "
+                          "and stop it, or use another port (ringlet --port 7100 cluster create)",
                           node->address, cluster->port, cluster->port);
     base_buf_fini(&dir);
     base_buf_fini(&answer);
@@ -250,20 +247,20 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *r
         rc == BASE_OK &&
         (status == 200 || (answer.len && memmem(answer.data, answer.len, "isolated: ", 10)));
     if (rc != BASE_OK)
-        snprintf(why, size, "%s does not answer (%.300s)", node->name, err.text);
+        snprintf(why, size, "%s is not responding (%.300s)", node->name, err.text);
     else if (!ready)
         snprintf(why, size, "%s is not ready: %.*s", node->name,
                  answer.len < 300 ? (int)answer.len : 300, (const char *)answer.data);
     base_buf_fini(&answer);
     if (ready && !fetch_status(cluster, node, seen)) {
-        snprintf(why, size, "%s does not tell its status", node->name);
+        snprintf(why, size, "cannot fetch the status of %s", node->name);
         return false;
     }
     for (size_t i = 0; ready && i < cluster->node_count; i++) {
         ready = !runs[i] || strcmp(seen[i], "UN") == 0;
         if (!ready)
             snprintf(why, size, "%s sees %s as %s", node->name, cluster->nodes[i].name,
-                     seen[i][0] ? seen[i] : "no member");
+                     seen[i][0] ? seen[i] : "a non-member");
     }
     return ready;
 }
@@ -295,9 +292,9 @@ static int check_children(struct cli_cluster *cluster, struct base_err *err)
         end_progress();
         cli_cluster_show_log(cluster, &cluster->nodes[i]);
         if (cluster->is_bound) /* the log is about to be deleted */
-            return base_err_set(err, BASE_E_STOPPED, "%s %s; its last words are above",
+            return base_err_set(err, BASE_E_STOPPED, "%s %s; see its last log lines above",
                                 cluster->nodes[i].name, how);
-        return base_err_set(err, BASE_E_STOPPED, "%s %s (its log: %s/%s/log)",
+        return base_err_set(err, BASE_E_STOPPED, "%s %s (see its log: %s/%s/log)",
                             cluster->nodes[i].name, how, cluster->dir, cluster->nodes[i].name);
     }
     return BASE_OK;
@@ -337,13 +334,14 @@ int cli_cluster_wait_ready(struct cli_cluster *cluster, struct base_err *err)
             break;
         if (spent_us > READY_TIMEOUT_S * INT64_C(1000000)) {
             end_progress();
-            return base_err_set(err, BASE_E_TIMEOUT, "after %d s %zu of %zu nodes are ready: %s",
+            return base_err_set(err, BASE_E_TIMEOUT,
+                                "timed out after %d s with %zu of %zu nodes ready: %s",
                                 READY_TIMEOUT_S, count, wanted, why);
         }
         show_progress(count, wanted, (unsigned)(spent_us / 1000000));
         if (cli_cluster_wait_for_shutdown(cluster, poll_interval_ms(spent_us))) {
             end_progress();
-            return base_err_set(err, BASE_E_STOPPED, "ended before all nodes were ready");
+            return base_err_set(err, BASE_E_STOPPED, "stopped before all nodes were ready");
         }
     }
     end_progress();

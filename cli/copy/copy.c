@@ -65,7 +65,7 @@ static int open_side(const struct job *job, struct cli_side *side, const char *s
         rc = node_location_parse(base_slice_str(side->name), &location, err);
         config.location = &location;
     } else if (must_exist && stat(side->name, &st) != 0) {
-        rc = base_err_set(err, BASE_E_NOTFOUND, "%s: there is no such data directory", side->name);
+        rc = base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", side->name);
     }
     if (rc == BASE_OK)
         rc = node_open(&config, &side->node, err);
@@ -242,7 +242,8 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         !base_schema_table(schema, source->keyspace, source->name)) {
         base_schema_release(schema);
         if (pass->number == 1)
-            fprintf(stderr, "%s is left out: %s has no tables of counters\n", name, job->to.name);
+            fprintf(stderr, "skipping %s: %s does not support counter tables\n", name,
+                    job->to.name);
         return BASE_OK;
     }
     int rc = cli_copy_target(schema, source, &copy.target, err);
@@ -303,12 +304,13 @@ static void print_follow_result(const struct job *job, const struct pass *pass, 
     else if (equal && !kept)
         printf("equal after %u pass%s\n", pass->number, pass->number == 1 ? "" : "es");
     else if (equal)
-        printf("after %u passes only %llu rows differ, which were written there since it began: "
-               "they stay\n",
+        printf("after %u passes only %llu rows differ; they were written to the target after the "
+               "copy began and are kept\n",
                pass->number, kept);
     else
-        printf("after %u passes %llu rows still differ: they are written there meanwhile\n",
-               pass->number, (unsigned long long)(pass->changed + pass->deleted) + kept);
+        printf(
+            "after %u passes %llu rows still differ because of concurrent writes to the target\n",
+            pass->number, (unsigned long long)(pass->changed + pass->deleted) + kept);
 }
 
 /* Repeats passes until one finds nothing to write, or finds the same differences as the previous
@@ -347,9 +349,10 @@ static int run(struct job *job, struct base_err *err)
     if (rc == BASE_OK)
         rc = open_side(job, &job->to, job->to_secret, false, err);
     if (rc == BASE_OK && job->from.node == job->to.node)
-        rc = base_err_set(err, BASE_E_INVALID, "both sides are the same");
+        rc = base_err_set(err, BASE_E_INVALID, "the source and the target are the same");
     if (rc == BASE_OK && open_state(job, &ignored) != BASE_OK)
-        fprintf(stderr, "If it is interrupted it begins again: %s\n", ignored.text);
+        fprintf(stderr, "warning: the copy cannot be resumed if it is interrupted: %s\n",
+                ignored.text);
     job->began_us = node_wall_us();
     if (rc == BASE_OK)
         rc = cli_written_new(job->began_us, &job->written, err);
@@ -368,7 +371,7 @@ static int run(struct job *job, struct base_err *err)
     if (job->state)
         fclose(job->state);
     if (can_resume)
-        fprintf(stderr, "The same command goes on from here.\n");
+        fprintf(stderr, "Run the same command again to resume the copy.\n");
     else if (job->state_path[0])
         unlink(job->state_path);
     close_side(&job->from);
@@ -396,12 +399,13 @@ static int parse_arguments(struct job *job, const struct cli_command *command, i
         case 'j':
             job->jobs = (unsigned)strtoul(optarg, NULL, 10);
             if (job->jobs < 1 || job->jobs > CLI_COPY_JOBS_MAX)
-                return cli_usage(command, "--jobs takes 1 to %d", CLI_COPY_JOBS_MAX);
+                return cli_usage(command, "--jobs must be a number from 1 to %d",
+                                 CLI_COPY_JOBS_MAX);
             break;
         case 'c':
             job->consistency = base_consistency_parse(base_slice_str(optarg));
             if (job->consistency < 0)
-                return cli_usage(command, "there is no consistency level %s", optarg);
+                return cli_usage(command, "unknown consistency level %s", optarg);
             break;
         case 'f':
             job->from_secret = optarg;
@@ -416,13 +420,14 @@ static int parse_arguments(struct job *job, const struct cli_command *command, i
             job->unchecked = true;
             break;
         default:
-            return cli_usage(command, "there is no option %s", words[optind - 1]);
+            return cli_usage(command, "unknown option %s", words[optind - 1]);
         }
     }
     if (job->follows && job->unchecked)
-        return cli_usage(command, "--follow compares: --no-check does not go with it");
+        return cli_usage(command,
+                         "--no-check cannot be used with --follow, which requires the comparison");
     if (argc + 1 - optind < 2)
-        return cli_usage(command, "say from where and to where");
+        return cli_usage(command, "FROM and TO are required");
     job->from.name = words[optind];
     job->to.name = words[optind + 1];
     job->names = (struct cli_names){words + optind + 2, (size_t)(argc + 1 - optind - 2)};
@@ -445,6 +450,7 @@ int cli_copy(const struct cli_options *options, const struct cli_command *comman
     if (job.different == 0)
         return CLI_OK;
     if (!job.follows)
-        fprintf(stderr, "Rows were written meanwhile, or something went wrong: copy again.\n");
+        fprintf(stderr, "The source and the target differ because of concurrent writes or an "
+                        "error; run the copy again.\n");
     return CLI_FAILED;
 }

@@ -156,7 +156,7 @@ static int end_deletion_run(struct comparison *c)
     }
     run->count = 0;
     return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
-                         : base_err_set(c->err, rc, "a range: %s", base_err_words(rc));
+                         : base_err_set(c->err, rc, "delete range: %s", base_err_words(rc));
 }
 
 /* Adds a row to the pending run of deletions. Its deletion is at offset `at` of w->mutations. */
@@ -174,7 +174,7 @@ static int extend_deletion_run(struct comparison *c, struct base_slice ckey, siz
     base_buf_reset(&run->last);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&run->last, ckey);
-    return rc == BASE_OK ? rc : base_err_no_memory(c->err, "a key");
+    return rc == BASE_OK ? rc : base_err_no_memory(c->err, "key");
 }
 
 /* Deletes the current partition, which the source no longer has, with one tombstone. */
@@ -186,7 +186,7 @@ static int delete_partition(struct comparison *c)
     int rc = base_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
                                (struct base_slice){0}, NULL, 0, NULL, 0);
     return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
-                         : base_err_set(c->err, rc, "a partition: %s", base_err_words(rc));
+                         : base_err_set(c->err, rc, "delete partition: %s", base_err_words(rc));
 }
 
 static int delete_row(struct comparison *c, const struct base_live_row *live)
@@ -237,7 +237,7 @@ static int enter_partition(struct comparison *c, const struct base_live_row *fro
         return rc;
     base_buf_reset(&c->w->scratch);
     if (base_buf_put_slice(&c->w->scratch, pkey) != BASE_OK)
-        return base_err_no_memory(c->err, "a key");
+        return base_err_no_memory(c->err, "key");
     c->pkey = base_buf_view(&c->w->scratch);
     c->is_target_only = !is_here;
     c->is_partition_deleted = false;

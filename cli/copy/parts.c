@@ -89,7 +89,7 @@ static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *
             base_buf_reset(last);
             rc = base_buf_put_slice(last, live.pkey) == BASE_OK
                      ? add_row(w, live.pkey, (struct base_slice){0}, live.static_row, err)
-                     : base_err_no_memory(err, "a key");
+                     : base_err_no_memory(err, "key");
         }
         if (rc == BASE_OK && live.ckey.len)
             rc = add_row(w, live.pkey, live.ckey, live.row, err);
@@ -204,7 +204,7 @@ static void show_progress(struct pool *pool)
         pthread_mutex_unlock(&pool->mutex);
         double seconds = (double)(node_wall_us() - began_us) / 1e6;
         if (shows)
-            fprintf(stderr, "\r%s: %s %u %%, %llu rows, %.0f a second \033[K", copy->name,
+            fprintf(stderr, "\r%s: %s %u %%, %llu rows, %.0f rows/s \033[K", copy->name,
                     copy->work == CLI_COPY_ROWS ? "copied" : "compared",
                     copy->parts * 100 / CLI_COPY_PARTS, (unsigned long long)copy->rows,
                     (double)copy->rows / seconds);
@@ -230,7 +230,7 @@ int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err)
     pool.working -= copy->jobs - count;
     pthread_mutex_unlock(&pool.mutex);
     if (count == 0)
-        return base_err_no_memory(err, "a thread");
+        return base_err_no_memory(err, "thread");
     show_progress(&pool);
     while (count)
         pthread_join(threads[--count], NULL);

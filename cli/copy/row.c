@@ -255,7 +255,7 @@ int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct b
     if (!scan_row(encoded, &rows.source, copy->spans, copy->span_count, &rows.source_times) ||
         !scan_row(over ? over->row : (struct base_slice){0}, &rows.target, copy->there,
                   copy->there_count, &rows.target_times))
-        return base_err_set(err, BASE_E_CORRUPT, "a damaged row");
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     copy->default_us = rows.source_times.newest;
     if (copy->default_us == BASE_TS_UNKNOWN)
         copy->default_us = over ? over->floor : copy->now_us;
@@ -263,7 +263,7 @@ int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct b
     int rc = put_row(copy, encoded, &rows, over, put);
     if (rc == BASE_OK && *put)
         rc = put_mutation(copy, pkey, ckey, out);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "a row: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "copy row: %s", base_err_words(rc));
 }
 
 /* Returns true if the target's row is about to expire. Its original may have expired already. */
@@ -285,7 +285,7 @@ int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struc
     struct row_times times;
     *put = false;
     if (!scan_row(over->row, &row, copy->there, copy->there_count, &times))
-        return base_err_set(err, BASE_E_CORRUPT, "a damaged row");
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     if (expires_soon(copy, &row, &times, over))
         return BASE_OK;
     if (row.flags & BASE_ROW_LIVENESS && row.row_ts != BASE_TS_UNKNOWN) {
@@ -305,7 +305,7 @@ int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struc
         base_row_end(&builder);
         rc = put_mutation(copy, pkey, ckey, out);
     }
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "a row: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_words(rc));
 }
 
 int cli_row_sum(const struct base_table *table, const struct base_live_row *live, bool statics,

@@ -55,7 +55,7 @@ static int check_names(const struct cli_side *from, const struct base_schema *sc
                 found |= matches_name(names->items[i], keyspace->name, keyspace->tables[t]->name);
         }
         if (!found)
-            return base_err_set(err, BASE_E_NOTFOUND, "there is no %s in %s", names->items[i],
+            return base_err_set(err, BASE_E_NOTFOUND, "%s does not exist in %s", names->items[i],
                                 from->name);
     }
     return BASE_OK;
@@ -121,11 +121,10 @@ static int make_keyspace(const struct cli_side *to, const struct base_keyspace *
     if (!found) {
         rc = execute_ddl(to, cql_describe_keyspace(keyspace, text), text, err);
         if (rc != BASE_OK)
-            rc =
-                base_err_wrap(err, rc,
-                              "keyspace %.*s cannot be made in %s as it is (make it there with the "
-                              "replication that you want, and copy again)",
-                              BASE_SLICE_ARG(keyspace->name), to->name);
+            rc = base_err_wrap(err, rc,
+                               "cannot create keyspace %.*s in %s with the same definition (create "
+                               "it there with suitable replication, then copy again)",
+                               BASE_SLICE_ARG(keyspace->name), to->name);
     }
     if (rc == BASE_OK)
         rc = make_types(to, keyspace, text, err);
@@ -170,7 +169,7 @@ void cli_copy_indexes(const struct cli_side *to, const struct base_table *table)
             found = base_slice_equal(target->indexes[k].name, index->name);
         if (!found &&
             execute_ddl(to, cql_describe_index(table, index, &text), &text, &err) != BASE_OK)
-            fprintf(stderr, "index %.*s is not made in %s: %s\n", BASE_SLICE_ARG(index->name),
+            fprintf(stderr, "cannot create index %.*s in %s: %s\n", BASE_SLICE_ARG(index->name),
                     to->name, err.text);
     }
     for (size_t i = 0; target && i < table->view_count; i++) {
@@ -178,7 +177,7 @@ void cli_copy_indexes(const struct cli_side *to, const struct base_table *table)
         struct base_err err = {0};
         if (!base_schema_table(there, view->keyspace, view->name) &&
             execute_ddl(to, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
-            fprintf(stderr, "materialized view %.*s is not made in %s: %s\n",
+            fprintf(stderr, "cannot create materialized view %.*s in %s: %s\n",
                     BASE_SLICE_ARG(view->name), to->name, err.text);
     }
     base_buf_fini(&text);
@@ -197,9 +196,10 @@ int cli_copy_target(const struct base_schema *schema, const struct base_table *t
     }
     *out = there;
     return same ? BASE_OK
-                : base_err_set(err, BASE_E_EXISTS,
-                               "%.*s.%.*s has other columns there: drop it, or ALTER it first",
-                               BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+                : base_err_set(
+                      err, BASE_E_EXISTS,
+                      "table %.*s.%.*s has different columns in the target; drop or ALTER it first",
+                      BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
 static struct base_slice get_declared_name(const struct base_table *table, size_t position)

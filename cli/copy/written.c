@@ -68,9 +68,10 @@ static int grow(struct cli_written *w, struct base_err *err)
 {
     const size_t size = w->size * 2;
     if (size > ROWS_MAX)
-        return base_err_set(err, BASE_E_LIMIT,
-                            "%zu rows changed since it began: run it again to compare all rows",
-                            atomic_load(&w->count));
+        return base_err_set(
+            err, BASE_E_LIMIT,
+            "too many rows (%zu) changed since the copy began; run it again to compare all rows",
+            atomic_load(&w->count));
     struct written_row *rows = calloc(size, sizeof *rows);
     if (!rows)
         return base_err_no_memory(err, "copy");

@@ -17,7 +17,7 @@ int cli_read_password_file(const char *path, char password[CLI_PASSWORD_SIZE], s
     const size_t len = rc == BASE_OK ? strcspn(password, "\r\n") : 0;
     if (rc == BASE_OK && (len == 0 || len == CLI_PASSWORD_SIZE - 1))
         rc = base_err_set(err, BASE_E_INVALID,
-                          "read password file %s: the first line must have 1 to %d bytes", path,
+                          "read password file %s: the first line must be 1 to %d bytes long", path,
                           CLI_PASSWORD_SIZE - 2);
     password[rc == BASE_OK ? len : 0] = 0;
     return rc;

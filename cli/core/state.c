@@ -14,7 +14,7 @@ int cli_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
     bool given = state && *state;
     if (!given && !(home && *home))
-        return base_err_set(err, BASE_E_NOTFOUND, "there is no home directory");
+        return base_err_set(err, BASE_E_NOTFOUND, "neither XDG_STATE_HOME nor HOME is set");
     int n = snprintf(path, CLI_STATE_PATH_MAX, "%s%s/ringlet/%s", given ? state : home,
                      given ? "" : "/.local/state", name);
     if (n < 0 || n >= CLI_STATE_PATH_MAX)
@@ -30,7 +30,8 @@ int cli_state_file(const char *name, char path[CLI_STATE_PATH_MAX], struct base_
                 st.st_nlink == 1 && fchmod(fd, 0600) == 0;
     int rc = ours ? BASE_OK
                   : base_err_set(err, BASE_E_IO, "%s %s", path,
-                                 fd < 0 ? strerror(errno) : "is not a file of yours alone");
+                                 fd < 0 ? strerror(errno)
+                                        : "is not a regular file that belongs only to you");
     if (fd >= 0)
         close(fd);
     return rc;

@@ -82,7 +82,7 @@ static void do_paging(struct cli_shell *shell, const struct words *w)
         snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(w->at[1].text));
         int size = atoi(text);
         if (size <= 0) {
-            cli_shell_fail(shell, "a page has at least one row");
+            cli_shell_fail(shell, "the page size must be at least 1");
             return;
         }
         shell->paging = true;
@@ -178,7 +178,8 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         return;
     }
     if (w->count == 3 && !shell->keyspace) {
-        cli_shell_fail(shell, "SHOW REPLICAS: of which keyspace? USE one, or name it");
+        cli_shell_fail(shell,
+                       "SHOW REPLICAS: no keyspace specified; name one, or select one with USE");
         return;
     }
     base_arena_init(&arena);
@@ -195,7 +196,7 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
     } else if (rc != BASE_OK) {
         cli_shell_fail_call(shell, rc, &err);
     } else if (replication.kind == DRIVER_REPLICATION_NONE) {
-        cli_shell_fail(shell, "SHOW REPLICAS: there is no keyspace %s with replicas", name);
+        cli_shell_fail(shell, "SHOW REPLICAS: keyspace %s does not exist or has no replicas", name);
     } else {
         uint16_t *replicas = base_arena_alloc(&arena, ring.node_count * sizeof *replicas);
         BASE_ASSERT(replicas);
@@ -267,7 +268,7 @@ static void do_source(struct cli_shell *shell, const struct words *w)
         return;
     }
     if (shell->depth == SOURCE_DEPTH_MAX) {
-        cli_shell_fail(shell, "SOURCE inside SOURCE, %d deep: is a file reading itself?",
+        cli_shell_fail(shell, "SOURCE is nested too deeply (limit %d); does a file include itself?",
                        SOURCE_DEPTH_MAX);
     } else if (!(input.file = fopen(path, "re"))) {
         cli_shell_fail(shell, "Could not open '%s': %s", path, strerror(errno));
@@ -294,7 +295,7 @@ bool cli_shell_end_capture(struct cli_shell *shell)
     bool good = fclose(shell->out) == 0 && !before;
     if (!good)
         cli_shell_fail(shell, "'%s': %s", shell->capture,
-                       errno ? strerror(errno) : "not all could be written");
+                       errno ? strerror(errno) : "incomplete write");
     shell->out = stdout;
     free(shell->capture);
     shell->capture = NULL;

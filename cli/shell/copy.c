@@ -81,7 +81,8 @@ void cli_copy_progress(struct cli_copy *c, uint64_t rows, bool last)
 
 /* Options. */
 
-#define ONE_PROCESS "one process with one connection keeps MAXINFLIGHTMESSAGES rows in flight"
+#define ONE_PROCESS                                                                                \
+    "COPY uses one process and one connection, with up to MAXINFLIGHTMESSAGES rows in flight"
 enum form { TEXT, LETTER, NUMBER, FLAG, SECONDS, BOOLSTYLE, FIXED };
 enum direction { BOTH, TO, FROM };
 static const struct option {
@@ -107,24 +108,25 @@ static const struct option {
     {"maxattempts", NUMBER, BOTH, offsetof(struct cli_copy, attempts_max), NULL, NULL},
     {"numprocesses", FIXED, BOTH, 0, "1", ONE_PROCESS},
     {"encoding", FIXED, BOTH, 0, "utf8 utf-8", "files are read and written in UTF-8"},
-    {"configfile", FIXED, BOTH, 0, "", "options stand in the statement"},
+    {"configfile", FIXED, BOTH, 0, "", "specify options in the statement"},
     {"pagesize", NUMBER, TO, offsetof(struct cli_copy, page_size), NULL, NULL},
     {"pagetimeout", SECONDS, TO, offsetof(struct cli_copy, page_timeout_s), NULL, NULL},
-    {"maxrequests", FIXED, TO, 0, "1", "one page is asked for at a time"},
+    {"maxrequests", FIXED, TO, 0, "1", "pages are requested one at a time"},
     {"begintoken", TEXT, TO, offsetof(struct cli_copy, begin_token), NULL, NULL},
     {"endtoken", TEXT, TO, offsetof(struct cli_copy, end_token), NULL, NULL},
     {"maxoutputsize", NUMBER, TO, offsetof(struct cli_copy, output_size_max), NULL, NULL},
     {"floatprecision", NUMBER, TO, offsetof(struct cli_copy, float_digits), NULL, NULL},
     {"doubleprecision", NUMBER, TO, offsetof(struct cli_copy, double_digits), NULL, NULL},
     {"chunksize", FIXED, FROM, 0, "", ONE_PROCESS},
-    {"minbatchsize", FIXED, FROM, 0, "1", "each row is a request of its own"},
-    {"maxbatchsize", FIXED, FROM, 0, "1", "each row is a request of its own"},
+    {"minbatchsize", FIXED, FROM, 0, "1", "each row is sent in its own request"},
+    {"maxbatchsize", FIXED, FROM, 0, "1", "each row is sent in its own request"},
     {"maxbackoffattempts", NUMBER, FROM, offsetof(struct cli_copy, backoff_attempts_max), NULL,
      NULL},
     {"maxpendingchunks", FIXED, FROM, 0, "", ONE_PROCESS},
     {"requesttimeout", SECONDS, FROM, offsetof(struct cli_copy, request_timeout_s), NULL, NULL},
     {"childtimeout", FIXED, FROM, 0, "", ONE_PROCESS},
-    {"preparedstatements", FIXED, FROM, 0, "true", "rows are sent by a prepared statement"},
+    {"preparedstatements", FIXED, FROM, 0, "true",
+     "rows are always sent with a prepared statement"},
     {"maxinflightmessages", NUMBER, FROM, offsetof(struct cli_copy, in_flight_max), NULL, NULL},
     {"ingestrate", NUMBER, FROM, offsetof(struct cli_copy, rate), NULL, NULL},
     {"maxrows", NUMBER, FROM, offsetof(struct cli_copy, rows_max), NULL, NULL},
@@ -211,7 +213,7 @@ static void refuse_option(const struct cli_copy *c, const struct option *o, cons
         cli_shell_fail(c->shell, "COPY: %s cannot be '%s', only %.*s: %s", name, value,
                        (int)strcspn(o->words, " "), o->words, o->why);
     else
-        cli_shell_fail(c->shell, "COPY: leave %s out: %s", name, o->why);
+        cli_shell_fail(c->shell, "COPY: option %s is not supported: %s", name, o->why);
 }
 
 /* Parses and applies one "name = value" option. */

@@ -197,7 +197,8 @@ static int prepare_insert(struct import *im, struct base_err *err)
         used += !c->columns[i].skip;
     return used == im->bind_count
                ? BASE_OK
-               : base_err_set(err, BASE_E_INVALID, "the node prepared %zu markers, not %zu",
+               : base_err_set(err, BASE_E_INVALID,
+                              "the prepared statement has %zu bind markers, expected %zu",
                               im->bind_count, used);
 }
 
@@ -244,10 +245,11 @@ static int find_files(struct import *im, struct base_err *err)
         if (*pattern &&
             glob(pattern, GLOB_TILDE | GLOB_NOCHECK | (im->paths.gl_pathc ? GLOB_APPEND : 0), NULL,
                  &im->paths) != 0)
-            return base_err_set(err, BASE_E_INVALID, "'%s' cannot be looked for", pattern);
+            return base_err_set(err, BASE_E_INVALID, "cannot expand the file pattern '%s'",
+                                pattern);
         at += len + (at[len] == ',');
     }
-    return im->paths.gl_pathc ? BASE_OK : base_err_set(err, BASE_E_INVALID, "No file was named");
+    return im->paths.gl_pathc ? BASE_OK : base_err_set(err, BASE_E_INVALID, "No file specified");
 }
 
 /* Skips a UTF-8 byte order mark, so that it does not become part of the first field. */
@@ -290,7 +292,7 @@ static int next_file(struct import *im, bool *more, struct base_err *err)
             return base_err_set(err, BASE_E_NOTFOUND, "Can't open '%s' for reading: %s", path,
                                 strerror(errno));
         if (skip_byte_order_mark(im->file) != BASE_OK)
-            return base_err_set(err, BASE_E_IO, "'%s' cannot be read", path);
+            return base_err_set(err, BASE_E_IO, "cannot read '%s'", path);
     }
     im->files += *more;
     return BASE_OK;
@@ -596,7 +598,7 @@ static void report_import(struct import *im, int rc, const struct base_err *err)
          i++) { /* The connection is lost, so the outcome of the rows still in flight is unknown. */
         if (im->flights[i].busy) {
             im->insert_errors++;
-            reject(im, "Error", "no answer came", base_buf_view(&im->flights[i].raw));
+            reject(im, "Error", "no response received", base_buf_view(&im->flights[i].raw));
             c->shell->lost = true;
         }
         base_buf_fini(&im->flights[i].values);
@@ -606,9 +608,9 @@ static void report_import(struct import *im, int rc, const struct base_err *err)
     cli_copy_progress(c, im->imported + failed, true);
     if (rc != BASE_OK)
         cli_shell_fail(c->shell, "%s%s", base_err_text(err),
-                       im->file && !im->at_end ? "; what follows in the file was not read" : "");
+                       im->file && !im->at_end ? "; the rest of the file was not read" : "");
     if (im->shown > ERRORS_SHOWN)
-        cli_shell_fail(c->shell, "… and %llu more like these",
+        cli_shell_fail(c->shell, "… and %llu more similar errors",
                        (unsigned long long)(im->shown - ERRORS_SHOWN));
     if (failed)
         report_rejected_rows(im, failed);

@@ -135,7 +135,7 @@ static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct
         if (!passing || attempt >= c->attempts_max)
             return rc == BASE_OK ? BASE_E_INVALID : rc;
         const bool failed = c->shell->failed;
-        cli_shell_fail(c->shell, "%s (will try again, attempt %lld of %lld)", base_err_text(err),
+        cli_shell_fail(c->shell, "%s (retrying, attempt %lld of %lld)", base_err_text(err),
                        (long long)attempt, (long long)c->attempts_max);
         c->shell->failed = failed; /* only the last attempt decides the exit status */
     }
@@ -175,7 +175,7 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
         query.options.paging_state = base_buf_view(&state);
         if (cli_shell_interrupted(c->shell))
             rc = base_err_set(err, BASE_E_INTERRUPTED,
-                              "stopped: the file has what was read until then");
+                              "interrupted; the file contains only the rows read so far");
     }
     c->shell->cql.config.request_timeout_ms = timeout_ms;
     base_buf_fini(&state);
@@ -191,8 +191,9 @@ void cli_copy_to(struct cli_copy *c)
     char took[96];
     base_buf_init(&out.line, CLI_CSV_RECORD_SIZE_MAX);
     base_buf_init(&out.value, CLI_CSV_RECORD_SIZE_MAX);
-    int rc = c->page_size > 0 ? open_next(c, &out, &err)
-                              : base_err_set(&err, BASE_E_INVALID, "a page has at least one row");
+    int rc = c->page_size > 0
+                 ? open_next(c, &out, &err)
+                 : base_err_set(&err, BASE_E_INVALID, "the page size must be at least 1");
     if (rc == BASE_OK && c->header)
         rc = put_header(c, &out, &err);
     if (rc == BASE_OK)

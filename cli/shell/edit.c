@@ -121,7 +121,7 @@ static char *history_path(void)
     if (rc == BASE_OK)
         return cli_shell_strdup(base_slice_str(path));
     if (rc != BASE_E_NOTFOUND)
-        fprintf(stderr, "No history is kept: %s\n", err.text);
+        fprintf(stderr, "History will not be saved: %s\n", err.text);
     return NULL;
 }
 
@@ -138,7 +138,7 @@ int cli_editor_open(struct cli_shell *shell, bool keep, struct cli_editor **out,
     }
     if (!e || !e->line || !e->history) {
         cli_editor_close(e);
-        return base_err_set(err, BASE_E_NOMEM, "the line editor");
+        return base_err_set(err, BASE_E_NOMEM, "cannot initialize the line editor");
     }
     el_set(e->line, EL_CLIENTDATA, e);
     el_set(e->line, EL_PROMPT, prompt_of);

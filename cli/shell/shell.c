@@ -68,7 +68,7 @@ void cli_shell_fail_call(struct cli_shell *shell, int rc, const struct base_err 
         return;
     }
     if (rc == BASE_E_TIMEOUT) {
-        cli_shell_fail(shell, "OperationTimedOut: %s (--request-timeout says how long to wait)",
+        cli_shell_fail(shell, "OperationTimedOut: %s (set the timeout with --request-timeout)",
                        base_err_text(err));
         return;
     }
@@ -119,7 +119,7 @@ static int query_versions(struct cli_shell *shell, struct base_err *err)
     struct base_reader rows =
         rc == BASE_OK ? base_reader(reply.result.rows) : base_reader((struct base_slice){0});
     if (rc == BASE_OK && (reply.result.column_count != 3 || !cql_next_row(&rows, cells, 3)))
-        rc = base_err_set(err, BASE_E_INVALID, "system.local has no row");
+        rc = base_err_set(err, BASE_E_INVALID, "system.local returned no row");
     if (rc == BASE_OK) {
         free(shell->cluster_name);
         free(shell->release_version);
@@ -364,8 +364,9 @@ static bool is_url(const char *text)
 /* Reports a usage error without quoting the URL, which may contain a password. */
 static int refuse_url(const struct cli_command *command)
 {
-    return cli_usage(command, "the shell takes a host and a port, not a URL; log in with -u and "
-                              "--password-file");
+    return cli_usage(
+        command,
+        "the shell requires a host and a port, not a URL; log in with -u and --password-file");
 }
 
 static int set_port(const struct cli_command *command, const char *text, struct cli_shell *shell)
@@ -373,7 +374,7 @@ static int set_port(const struct cli_command *command, const char *text, struct 
     char *end;
     unsigned long port = strtoul(text, &end, 10);
     if (!*text || *end || port == 0 || port > 65535 || *text == '-')
-        return cli_usage(command, "\"%s\" is no port", text);
+        return cli_usage(command, "invalid port \"%s\"", text);
     shell->config.port = (uint16_t)port;
     return CLI_OK;
 }
@@ -383,7 +384,7 @@ static int set_version(const struct cli_command *command, const char *text, stru
     char *end;
     long version = strtol(text, &end, 10);
     if (!*text || *end || version < CQL_WIRE_VERSION_MIN || version > CQL_WIRE_VERSION_MAX)
-        return cli_usage(command, "--protocol-version takes 3, 4 or 5");
+        return cli_usage(command, "--protocol-version must be 3, 4 or 5");
     shell->config.version = (int)version;
     return CLI_OK;
 }
@@ -446,7 +447,7 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
     case 'R':
         return parse_seconds_as_ms(optarg, &shell->config.request_timeout_ms)
                    ? CLI_OK
-                   : cli_usage(command, "--request-timeout takes seconds");
+                   : cli_usage(command, "--request-timeout must be a number of seconds");
     case 'S':
         shell->config.ssl = true;
         return CLI_OK;
@@ -467,11 +468,11 @@ static int apply_option(struct cli_shell *shell, struct arguments *a,
     case 'E':
         return strcasecmp(optarg, "utf-8") == 0 || strcasecmp(optarg, "utf8") == 0
                    ? CLI_OK
-                   : cli_usage(command, "--encoding: only UTF-8 is known here");
+                   : cli_usage(command, "--encoding: only UTF-8 is supported");
     case 'O':
         return parse_seconds_as_ms(optarg, &shell->config.connect_timeout_ms)
                    ? CLI_OK
-                   : cli_usage(command, "--connect-timeout takes seconds");
+                   : cli_usage(command, "--connect-timeout must be a number of seconds");
     default:
         return cli_unknown_option(command, argv[optind - 1]);
     }
@@ -517,7 +518,7 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
         else if (place == 1)
             rc = set_port(command, words[optind], shell);
         else
-            rc = cli_usage(command, "what is \"%s\"?", words[optind]);
+            rc = cli_usage(command, "unexpected argument \"%s\"", words[optind]);
     }
     return rc;
 }
@@ -531,7 +532,7 @@ static int start_shell(struct cli_shell *shell, const struct arguments *a, struc
         if (!shell->password)
             return base_err_set(
                 err, BASE_E_INVALID,
-                "there is no terminal to ask for the password; use --password-file");
+                "cannot prompt for the password without a terminal; use --password-file");
     }
     int rc = cli_shell_connect(shell, err);
     if (rc != BASE_OK || !shell->tty || a->execute || a->file)

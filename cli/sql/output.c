@@ -114,7 +114,7 @@ static int show_page(struct result_printer *a, bool first, bool *row, struct bas
         cli_table_print(&table, stdout, first, false);
     }
     cli_table_fini(&table);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "a row: %s", base_err_words(rc));
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "format row: %s", base_err_words(rc));
 }
 
 static int show_table(struct result_printer *a, struct base_err *err)
@@ -127,7 +127,7 @@ static int show_table(struct result_printer *a, struct base_err *err)
     }
     if (rc == BASE_OK)
         printf("\n(%" PRIu64 " row%s%s)\n", a->sql->row_count, a->sql->row_count == 1 ? "" : "s",
-               a->more ? "; there are more" : "");
+               a->more ? "; more rows not shown" : "");
     return rc;
 }
 
@@ -196,7 +196,7 @@ static int show_rows(struct result_printer *a, struct base_buf *line, struct bas
             break;
         rc = put_row(a, line);
         if (rc != BASE_OK)
-            base_err_set(err, rc, "a row: %s", base_err_words(rc));
+            base_err_set(err, rc, "format row: %s", base_err_words(rc));
         else if (fputs(comma, stdout) >= 0)
             print(line);
     }

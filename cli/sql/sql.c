@@ -92,7 +92,7 @@ static int prepare(struct cli_sql *sql, const char *text, sqlite3_stmt **out, co
         bool no_table = strncmp(message, "no such table: ", 15) == 0,
              unnamed = no_table && !sql->keyspace && !strchr(message, '.');
         rc = base_err_set(err, BASE_E_INVALID, "%s%s", message,
-                          unnamed ? " (write KEYSPACE.TABLE, or give -k KEYSPACE)" : "");
+                          unnamed ? " (use KEYSPACE.TABLE, or specify -k KEYSPACE)" : "");
         if (!no_table)
             base_redact_error(err, base_slice_str(text));
     }
@@ -128,7 +128,7 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
     while (rc == BASE_OK && (n = getline(&line, &cap, file)) > 0) {
         rc = base_buf_put(&pending, line, (size_t)n + 1);
         if (rc != BASE_OK)
-            rc = base_err_set(err, rc, "%s: a statement: %s", name, base_err_words(rc));
+            rc = base_err_set(err, rc, "%s: read statement: %s", name, base_err_words(rc));
         else if (strchr(line, ';') && sqlite3_complete((const char *)pending.data)) {
             rc = run(sql, (const char *)pending.data, err);
             base_buf_reset(&pending);
@@ -194,7 +194,7 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
     struct stat st;
     if (place && !strstr(place, "://")) {
         if (stat(place, &st) != 0)
-            return base_err_set(err, BASE_E_NOTFOUND, "%s: there is no such data directory", place);
+            return base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", place);
         return run_internal_query(sql, "SELECT ringlet_open(?1)", &place, 1, NULL, err);
     }
     struct base_buf url;
@@ -203,7 +203,7 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&url, 0);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "the node's address: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "build the node's URL: %s", base_err_words(rc));
     else
         rc = connect_to(sql, options, (const char *)url.data, err);
     base_buf_fini(&url);
@@ -269,19 +269,19 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
         else if (option != 'r')
             return cli_unknown_option(command, words[optind - 1]);
         else if ((sql->rows_max = strtoull(optarg, &end, 10)) == 0 || *end || *optarg == '-')
-            return cli_usage(command, "--rows takes a number from 1 on, not \"%s\"", optarg);
+            return cli_usage(command, "--rows must be a positive integer, not \"%s\"", optarg);
     }
     if (optind < argc + 1)
         a->place = words[optind++];
     if (optind < argc + 1)
-        return cli_usage(command, "what is \"%s\"?", words[optind]);
+        return cli_usage(command, "unexpected argument \"%s\"", words[optind]);
     if (a->execute && a->file)
-        return cli_usage(command, "-e or -f, not both");
+        return cli_usage(command, "-e and -f cannot be used together");
     if (!a->execute && !a->file && isatty(STDIN_FILENO)) {
         char path[4096];
         return cli_usage(command,
-                         "give statements by -e, -f or standard input. To type them: sqlite3 -cmd "
-                         "\".load %s\"",
+                         "no statements given; use -e, -f or standard input. For an interactive "
+                         "session, run: sqlite3 -cmd \".load %s\"",
                          cli_extension(path));
     }
     return CLI_OK;
@@ -292,7 +292,7 @@ static int run_argument(struct cli_sql *sql, char *argument, struct base_err *er
 {
     char *text = strdup(argument);
     if (!text)
-        return base_err_no_memory(err, "the statements");
+        return base_err_no_memory(err, "copy statements");
     cli_hide_argument(argument, base_find_secret(base_slice_str(text)));
     int rc = run(sql, text, err);
     free(text);
@@ -335,7 +335,7 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
     if (rc == BASE_OK && !sqlite3_get_autocommit(sql.db)) /* sqlite3_close rolls it back */
         rc = base_err_set(
             &err, BASE_E_INVALID,
-            "the statements left a transaction open, so it was rolled back: end it with COMMIT");
+            "the statements left a transaction open, so it was rolled back; end it with COMMIT");
     if (rc != BASE_OK && sql.json)
         cli_sql_print_error(&sql, &err);
     sqlite3_close(sql.db);

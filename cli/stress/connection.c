@@ -66,7 +66,7 @@ static int adopt(struct cli_stress_worker *w, struct cli_stress_connection *c)
     w->targets[c->node].open++;
     w->disconnected_ns = 0;
     if (atomic_fetch_add(&node->open, 1) == 0 && atomic_exchange(&node->is_lost, false))
-        fprintf(stderr, "ringlet: %s:%u is back\n", node->host, node->port);
+        fprintf(stderr, "ringlet: reconnected to %s:%u\n", node->host, node->port);
     atomic_store_explicit(&c->state, CLI_STRESS_OPEN, memory_order_release);
     return BASE_OK;
 }
@@ -75,7 +75,7 @@ static int adopt(struct cli_stress_worker *w, struct cli_stress_connection *c)
 static void report_lost(struct cli_stress_node *node, const char *why)
 {
     if (atomic_load(&node->open) == 0 && !atomic_exchange(&node->is_lost, true))
-        fprintf(stderr, "ringlet: %s:%u is lost (%s): it is tried again and again\n", node->host,
+        fprintf(stderr, "ringlet: lost all connections to %s:%u (%s); retrying\n", node->host,
                 node->port, why);
 }
 
@@ -197,7 +197,7 @@ static void close_timed_out(struct cli_stress_worker *w, uint64_t now_ns)
         struct cli_stress_connection *c = &w->connections[i];
         if (!cli_stress_is_open(c) || !has_timed_out(c, now_ns))
             continue;
-        base_err_set(&w->err, BASE_E_TIMEOUT, "%s:%u: no answer within %d s", node_of(w, c)->host,
+        base_err_set(&w->err, BASE_E_TIMEOUT, "%s:%u: no response within %d s", node_of(w, c)->host,
                      node_of(w, c)->port, CLI_STRESS_TIMEOUT_S);
         cli_stress_fail_connection(w, c);
     }
@@ -221,7 +221,8 @@ int cli_stress_maintain(struct cli_stress_worker *w)
     }
     if (w->open == 0 && !w->run->options->ignore_errors &&
         now_ns - w->disconnected_ns > (uint64_t)OUTAGE_S_MAX * CLI_STRESS_SECOND_NS)
-        return base_err_set(&w->err, BASE_E_TIMEOUT, "no node has answered for %d s", OUTAGE_S_MAX);
+        return base_err_set(&w->err, BASE_E_TIMEOUT, "no node has responded for %d s",
+                            OUTAGE_S_MAX);
     return any_lost && !atomic_load(&w->reconnecting) ? start_reconnector(w) : BASE_OK;
 }
 

@@ -19,7 +19,7 @@ struct parser {
 
 static int fail(struct parser *p, const char *name, const char *value, const char *wants)
 {
-    return cli_usage(p->command, "%s takes %s, not \"%s\"", name, wants, value);
+    return cli_usage(p->command, "%s requires %s, not \"%s\"", name, wants, value);
 }
 
 /* Parses a non-negative number such as 12, 10k, 5m, 1.5M or 2b. */
@@ -168,13 +168,13 @@ static int set_rows(struct parser *p, const char *v)
 {
     return parse_integer(v, 1, 1u << 31, &p->o->rows)
                ? CLI_OK
-               : fail(p, "rows=", v, "a number of rows a partition");
+               : fail(p, "rows=", v, "a number of rows per partition");
 }
 static int set_threads(struct parser *p, const char *v)
 {
     return parse_unsigned(v, 1, CLI_STRESS_IN_FLIGHT_MAX, &p->o->threads)
                ? CLI_OK
-               : fail(p, "threads=", v, "how many requests are in flight");
+               : fail(p, "threads=", v, "a number of requests in flight");
 }
 static int set_connections(struct parser *p, const char *v)
 {
@@ -202,12 +202,11 @@ static bool rate(const char *v, double *out)
 static int set_fixed(struct parser *p, const char *v)
 {
     p->o->fixed = true;
-    return rate(v, &p->o->rate) ? CLI_OK : fail(p, "fixed=", v, "operations a second, as 1000/s");
+    return rate(v, &p->o->rate) ? CLI_OK : fail(p, "fixed=", v, "a rate such as 1000/s");
 }
 static int set_throttle(struct parser *p, const char *v)
 {
-    return rate(v, &p->o->rate) ? CLI_OK
-                                : fail(p, "throttle=", v, "operations a second, as 1000/s");
+    return rate(v, &p->o->rate) ? CLI_OK : fail(p, "throttle=", v, "a rate such as 1000/s");
 }
 static int set_native(struct parser *p, const char *v)
 {
@@ -336,7 +335,7 @@ static int set_ignore(struct parser *p, const char *v)
 static int set_datacenter(struct parser *p, const char *v)
 {
     p->o->datacenter = v;
-    return *v ? CLI_OK : fail(p, "datacenter=", v, "a data centre's name");
+    return *v ? CLI_OK : fail(p, "datacenter=", v, "a data centre name");
 }
 static int set_whitelist(struct parser *p, const char *v)
 {
@@ -401,7 +400,7 @@ static int set_weights(struct parser *p, const char *v)
 static int set_query(struct parser *p, const char *name, size_t name_len, const char *text)
 {
     if (p->o->query_count == CLI_STRESS_STATEMENTS_MAX - 2 || name_len == 0)
-        return cli_usage(p->command, "query:NAME=CQL, at most %d of them",
+        return cli_usage(p->command, "expected query:NAME=CQL, with at most %d queries",
                          CLI_STRESS_STATEMENTS_MAX - 2);
     p->o->queries[p->o->query_count++] =
         (struct cli_stress_query){.name = keep_text(p->o, name, name_len), .text = text};
@@ -483,8 +482,8 @@ static int parse_argument(struct parser *p, const char **group, char *word)
     if (!s) /* top-level settings such as n= and cl= may also follow a group */
         s = find_setting("", word, len, !equals);
     if (!s)
-        return cli_usage(p->command, "%s%snothing is called \"%.*s\" there", *group,
-                         **group ? ": " : "", (int)len, word);
+        return cli_usage(p->command, "%s%sunknown option \"%.*s\"", *group, **group ? ": " : "",
+                         (int)len, word);
     int rc = s->set(p, equals ? equals + 1 : "");
     if (s->set == set_password)
         cli_hide_argument(word, len + 1);
@@ -506,9 +505,10 @@ static int finalize_options(struct cli_stress_options *o, const struct cli_comma
 {
     bool is_user = strcmp(o->command, "user") == 0;
     if (is_user && !o->table)
-        return cli_usage(command, "user needs table=KEYSPACE.TABLE");
+        return cli_usage(command, "user requires table=KEYSPACE.TABLE");
     if (!is_user && (o->query_count || o->schema_file || o->rows != 1))
-        return cli_usage(command, "query:, schema= and rows= are for: ringlet stress user");
+        return cli_usage(command,
+                         "query:, schema= and rows= are only valid with ringlet stress user");
     if (!is_user && strcmp(o->command, "mixed") != 0 && o->weight_count)
         return cli_usage(command,
                          "stress %s has only one operation; to weight operations, use stress mixed "
@@ -525,7 +525,7 @@ static int finalize_options(struct cli_stress_options *o, const struct cli_comma
     if (o->loops > o->connections)
         o->loops = o->connections;
     if (o->threads / o->connections > 32767)
-        return cli_usage(command, "a connection has at most 32767 requests in flight");
+        return cli_usage(command, "too many requests in flight per connection (limit 32767)");
     if (o->no_warmup)
         o->warmup = 0;
     else if (!o->warmup && o->count)
@@ -564,7 +564,7 @@ int cli_stress_parse(struct cli_stress_options *o, const struct cli_options *glo
         if (strcmp(argv[0], commands[i]) == 0)
             o->command = commands[i];
     if (!o->command)
-        return cli_usage(command, "say what to do: write, read, mixed or user");
+        return cli_usage(command, "expected a subcommand: write, read, mixed or user");
     o->check = strcmp(o->command, "user") != 0;
     o->population = strcmp(o->command, "write") == 0 || strcmp(o->command, "user") == 0
                         ? CLI_STRESS_SEQUENCE

@@ -68,7 +68,7 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
     if (rc == BASE_OK && ferror(file))
         rc = base_err_set(err, BASE_E_IO, "read %s: %s", path, strerror(errno));
     else if (rc != BASE_OK)
-        base_err_set(err, rc, "%s is too long", path);
+        base_err_set(err, rc, "%s is too large", path);
     fclose(file);
     return rc;
 }
@@ -126,7 +126,8 @@ static int load_columns(const struct cli_stress_options *o, struct driver_connec
     if (rc != BASE_OK)
         return rc;
     if (reply.result.row_count == 0 || reply.result.column_count != 2)
-        return base_err_set(err, BASE_E_NOTFOUND, "there is no table %s.%s", o->keyspace, o->table);
+        return base_err_set(err, BASE_E_NOTFOUND, "table %s.%s does not exist", o->keyspace,
+                            o->table);
     struct base_reader rows = base_reader(reply.result.rows);
     columns->count = 0;
     while (cql_next_row(&rows, cells, 2)) {
@@ -219,7 +220,7 @@ static int check_weights(const struct cli_stress_workload *w, struct base_err *e
     const struct cli_stress_options *o = w->options;
     for (size_t i = 0; i < o->weight_count; i++) {
         if (!is_operation(o, o->weights[i].name))
-            return base_err_set(err, BASE_E_INVALID, "there is no operation \"%s\"",
+            return base_err_set(err, BASE_E_INVALID, "unknown operation \"%s\"",
                                 o->weights[i].name);
     }
     return w->statement_count
@@ -314,7 +315,8 @@ int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct driv
                               BASE_SLICE_ARG(reply.error.message));
         if (rc == BASE_OK && !base_slice_equal(reply.result.prepared.id, s->id))
             rc = base_err_set(err, BASE_E_INVALID,
-                              "%s: the nodes name the prepared statement differently", s->name);
+                              "%s: the nodes returned different ids for the prepared statement",
+                              s->name);
     }
     base_arena_fini(&arena);
     return rc;

@@ -158,7 +158,7 @@ static void show_nodes(const struct cli_stress_cluster *cluster, const struct re
     printf("Sent to a replica         : %10.1f %%\n",
            sum ? 100 * (double)r->total.routed / (double)sum : 0);
     for (size_t i = 0; i < cluster->node_count; i++)
-        printf("  %s:%u answered %llu\n", cluster->nodes[i].host, cluster->nodes[i].port,
+        printf("  %s:%u responses: %llu\n", cluster->nodes[i].host, cluster->nodes[i].port,
                (unsigned long long)atomic_load(&cluster->nodes[i].answers));
 }
 
@@ -291,7 +291,7 @@ static int show_json(const struct cli_stress_workload *work,
     if (rc == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&out)));
     base_buf_fini(&out);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "the result");
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "cannot format the result");
 }
 
 static int write_histogram(const struct cli_stress_options *o, const struct result *r,
@@ -302,7 +302,7 @@ static int write_histogram(const struct cli_stress_options *o, const struct resu
         return base_err_set(err, BASE_E_IO, "open %s: %s", o->histogram_file, strerror(errno));
     bool good = cli_histogram_write(&r->total.response, file);
     if (fclose(file) != 0 || !good)
-        return base_err_set(err, BASE_E_IO, "write %s", o->histogram_file);
+        return base_err_set(err, BASE_E_IO, "cannot write %s", o->histogram_file);
     return BASE_OK;
 }
 
@@ -394,7 +394,7 @@ int cli_stress(const struct cli_options *options, const struct cli_command *comm
         rc = cli_fail(&err);
     else if (result->total.errors || result->total.wrong || result->total.missing) {
         if (result->total.first_error[0])
-            fprintf(stderr, "ringlet: %llu errors, the first: %s\n",
+            fprintf(stderr, "ringlet: %llu errors; first error: %s\n",
                     (unsigned long long)result->total.errors, result->total.first_error);
         if (result->total.wrong || result->total.missing)
             fprintf(stderr, "ringlet: %llu rows are missing, %llu are wrong\n",

@@ -40,7 +40,7 @@ int cli_stress_contact(const struct cli_stress_options *o, struct driver_connect
         if (rc == BASE_OK)
             return rc;
         if (i + 1 < o->node_count)
-            fprintf(stderr, "ringlet: %s; the next node of -node is asked\n", base_err_text(err));
+            fprintf(stderr, "ringlet: %s; trying the next -node address\n", base_err_text(err));
     }
     return rc;
 }
@@ -120,8 +120,8 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
         if (member >= 0 && !listed[member])
             listed[member] = host;
         else if (member < 0)
-            fprintf(stderr, "ringlet: %s:%u is left out: the cluster of %s does not name it\n",
-                    host, o->port, contact->config.host);
+            fprintf(stderr, "ringlet: ignoring %s:%u: not a member of the cluster of %s\n", host,
+                    o->port, contact->config.host);
     }
     struct base_slice dc = o->datacenter ? base_slice_str(o->datacenter) : ring->nodes[0].dc;
     for (size_t i = 0; i < ring->node_count; i++) {
@@ -194,7 +194,7 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
     int rc = driver_ring_load(&cluster->ring, &cluster->arena, contact, err);
     bool known = rc == BASE_OK;
     if (rc == BASE_E_INVALID) { /* the system tables are missing or have an unexpected format */
-        fprintf(stderr, "ringlet: the ring is not known: %s\n", base_err_text(err));
+        fprintf(stderr, "ringlet: cannot load the token ring: %s\n", base_err_text(err));
         base_err_clear(err);
         cluster->ring.node_count = 0;
         rc = BASE_OK;
@@ -205,17 +205,16 @@ int cli_stress_cluster_init(struct cli_stress_cluster *cluster, const struct cli
     uint16_t *index = base_arena_alloc(&cluster->arena, capacity * sizeof *index);
     cluster->nodes = base_arena_zalloc(&cluster->arena, capacity * sizeof *cluster->nodes);
     if (rc == BASE_OK && (!index || !cluster->nodes))
-        rc = base_err_set(err, BASE_E_NOMEM, "the cluster's nodes");
+        rc = base_err_set(err, BASE_E_NOMEM, "cannot build the node list: out of memory");
     if (rc == BASE_OK) {
         rc = known ? choose_nodes(cluster, o, contact, index) : use_listed_nodes(cluster, o);
         if (rc == BASE_OK && known)
             rc = make_routes(cluster, &replication, index);
         if (rc != BASE_OK)
-            base_err_set(err, rc, "the cluster's nodes");
+            base_err_set(err, rc, "cannot build the node list");
     }
     if (rc == BASE_OK && cluster->node_count == 0)
-        rc = base_err_set(err, BASE_E_NOTFOUND, "there is no node in the data centre %s",
-                          o->datacenter);
+        rc = base_err_set(err, BASE_E_NOTFOUND, "no nodes found in data centre %s", o->datacenter);
     if (rc != BASE_OK)
         cli_stress_cluster_fini(cluster);
     return rc;

@@ -255,7 +255,7 @@ static int send_one(struct cli_stress_worker *w, struct cli_stress_connection *a
     if (rc == BASE_OK)
         rc = put_execute(w, c, stream, s, values);
     if (rc != BASE_OK)
-        return base_err_set(&w->err, rc, "%s: the request cannot be made", s->name);
+        return base_err_set(&w->err, rc, "%s: cannot build the request", s->name);
     c->free = c->slots[stream].next_free;
     c->slots[stream] = slot;
     c->in_flight++;
@@ -380,8 +380,8 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
         return BASE_OK;
     if ((unsigned)message->stream >= c->slot_count || !c->slots[message->stream].busy)
         return base_err_set(&w->err, BASE_E_INVALID,
-                            "%s answered on stream %d, where nothing was asked", c->cql.config.host,
-                            message->stream);
+                            "%s sent a response on stream %d, which has no request in flight",
+                            c->cql.config.host, message->stream);
     struct cli_stress_slot *slot = &c->slots[message->stream];
     int rc = check_response(w, c, slot, message, &answer);
     if (rc != BASE_OK)

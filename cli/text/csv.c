@@ -53,7 +53,7 @@ static int read_quoted(const struct cli_csv_dialect *d, FILE *file, struct cli_c
     for (int c, rc = BASE_OK; rc == BASE_OK;) {
         c = getc_unlocked(file);
         if (c == EOF)
-            return base_err_set(err, BASE_E_SYNTAX, "line %llu: the quote does not end",
+            return base_err_set(err, BASE_E_SYNTAX, "line %llu: unterminated quoted field",
                                 (unsigned long long)begun);
         if (c == d->escape && d->escape != d->quote) {
             c = getc_unlocked(file);

@@ -70,7 +70,7 @@ static int parse_timestamp(const struct cli_csv_formats *f, const struct base_ty
     char copy[128];
     struct tm tm = {.tm_mday = 1, .tm_year = 70};
     if (text.len >= sizeof copy)
-        return base_err_set(err, BASE_E_INVALID, "\"%.40s…\" is no timestamp",
+        return base_err_set(err, BASE_E_INVALID, "invalid timestamp \"%.40s…\"",
                             (const char *)text.data);
     memcpy(copy, text.data, text.len);
     copy[text.len] = 0;
@@ -91,13 +91,14 @@ static int parse_timestamp(const struct cli_csv_formats *f, const struct base_ty
 static int parse_blob(struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     if (text.len < 2 || text.data[0] != '0' || (text.data[1] | 32) != 'x' || text.len % 2)
-        return base_err_set(err, BASE_E_INVALID,
-                            "\"%.*s\" is no blob: 0x and pairs of hexadecimal digits",
-                            (int)(text.len < 60 ? text.len : 60), (const char *)text.data);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "invalid blob \"%.*s\": expected 0x followed by pairs of hexadecimal digits",
+            (int)(text.len < 60 ? text.len : 60), (const char *)text.data);
     for (size_t i = 2; i < text.len; i += 2) {
         char pair[3] = {(char)text.data[i], (char)text.data[i + 1], 0};
         if (!isxdigit((unsigned char)pair[0]) || !isxdigit((unsigned char)pair[1]))
-            return base_err_set(err, BASE_E_INVALID, "\"%s\" is no hexadecimal digit", pair);
+            return base_err_set(err, BASE_E_INVALID, "invalid hexadecimal digits \"%s\"", pair);
         int rc = base_buf_put_u8(out, (uint8_t)strtoul(pair, NULL, 16));
         if (rc != BASE_OK)
             return rc;
@@ -174,7 +175,7 @@ static int parse_fields(const struct cli_csv_formats *f, const struct base_type 
     uint32_t count = 0;
     int rc = BASE_OK;
     if (type->param_count > BASE_COUNT(texts))
-        return base_err_set(err, BASE_E_LIMIT, "more than %zu fields", BASE_COUNT(texts));
+        return base_err_set(err, BASE_E_LIMIT, "too many fields (limit %zu)", BASE_COUNT(texts));
     for (uint32_t i = 0; i < type->param_count; i++)
         texts[i] = (struct base_slice){0};
     while (next_item(&rest, ',', &item)) {
@@ -191,8 +192,7 @@ static int parse_fields(const struct cli_csv_formats *f, const struct base_type 
         }
         if (at >= type->param_count)
             return base_err_set(err, BASE_E_INVALID,
-                                is_udt ? "there is no field \"%.*s\""
-                                       : "too many elements at \"%.*s\"",
+                                is_udt ? "unknown field \"%.*s\"" : "too many elements at \"%.*s\"",
                                 BASE_SLICE_ARG(is_udt ? name : item));
         texts[at] = item;
         count++;
@@ -227,7 +227,7 @@ static int parse_elements(const struct cli_csv_formats *f, const struct base_typ
     while (rc == BASE_OK && next_item(&rest, ',', &item)) {
         if (type->kind == BASE_TYPE_MAP) {
             if (!next_item(&item, ':', &key) || item.len == 0) {
-                rc = base_err_set(err, BASE_E_INVALID, "an entry of a map is key: value");
+                rc = base_err_set(err, BASE_E_INVALID, "invalid map entry: expected key: value");
                 break;
             }
             rc = put_item(f, type->params[0], key, true, &raw, err);

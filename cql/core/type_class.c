@@ -84,7 +84,7 @@ struct parser {
 
 static int fail(struct parser *p)
 {
-    return base_err_set(p->err, BASE_E_INVALID, "A type's class is not well-formed");
+    return base_err_set(p->err, BASE_E_INVALID, "Malformed type class name");
 }
 
 static int no_memory(struct parser *p)
@@ -257,8 +257,8 @@ static int parse_at_depth(struct parser *p, unsigned depth, bool frozen,
 {
     size_t wrappers = 0;
     if (depth > BASE_TYPE_DEPTH_MAX)
-        return base_err_set(p->err, BASE_E_INVALID, "A type is nested more than %d deep",
-                            BASE_TYPE_DEPTH_MAX);
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "Types cannot be nested more than %d levels deep", BASE_TYPE_DEPTH_MAX);
     for (;; wrappers++) {
         skip_blanks(p);
         const uint8_t *start = p->r.p;

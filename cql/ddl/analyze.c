@@ -142,7 +142,7 @@ static const struct {
     {"binary", "blob"},
     {"varbinary", "blob"},
     {"array", "list<…>"},
-    {"struct", "a type made with CREATE TYPE"},
+    {"struct", "a user type defined with CREATE TYPE"},
     {"any", "blob"},
 };
 
@@ -223,7 +223,7 @@ static int type_of_class(struct cqli_analysis *a, struct base_slice quoted, stru
         return base_err_wrap(a->err, rc, "type %.*s", BASE_SLICE_ARG(quoted));
     if (contains_custom_type(type))
         return base_err_set(a->err, BASE_E_INVALID,
-                            "custom types are not supported: there is no class %.*s here",
+                            "custom types are not supported: unknown class %.*s",
                             BASE_SLICE_ARG(quoted));
     base_buf_init(&out, 1 << 16);
     rc = base_type_print(type, &out);
@@ -389,11 +389,10 @@ int cql_analyze_ddl(struct base_arena *arena, const struct cql_statement *statem
     case CQL_DROP_ROLE:
     case CQL_LIST_ROLES:
     case CQL_DESCRIBE:
-        rc = base_err_set(
-            err, BASE_E_INVALID,
-            "%s changes no schema: here only statements that do are carried out yet; rows are read "
-            "and written with SQL",
-            cqli_statement_name(statement->kind));
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "%s is not a schema change: only schema statements are supported here; "
+                          "use SQL to read and write rows",
+                          cqli_statement_name(statement->kind));
         break;
     }
     if (rc != BASE_OK)

@@ -56,9 +56,9 @@ static enum base_index_target target_of(enum cql_index_target target, const stru
 static int check_type(struct cqli_analysis *a, const struct base_type *type)
 {
     if (type->kind == BASE_TYPE_VECTOR)
-        return base_err_set(
-            a->err, BASE_E_INVALID,
-            "Secondary indexes on vector columns serve ORDER BY … ANN OF, which is not supported");
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "Secondary indexes on vector columns are used for ORDER BY … ANN OF, "
+                            "which is not supported");
     if (!base_type_has_duration(type))
         return BASE_OK;
     const char *what = base_type_is_collection(type)   ? "collections containing durations"
@@ -160,9 +160,10 @@ static int check_options(struct cqli_analysis *a, const struct cql_term *value, 
     for (size_t i = 0; i < BASE_COUNT(known); i++) {
         struct base_slice given = cqli_map_take(&map, known[i].name);
         if (given.data && !base_slice_equal_nocase(given, base_slice_str(known[i].only)))
-            return base_err_set(a->err, BASE_E_INVALID,
-                                "index option %s = '%.*s' is not supported: only '%s'",
-                                known[i].name, BASE_SLICE_ARG(given), known[i].only);
+            return base_err_set(
+                a->err, BASE_E_INVALID,
+                "index option %s = '%.*s' is not supported: the only supported value is '%s'",
+                known[i].name, BASE_SLICE_ARG(given), known[i].only);
     }
     if (map.count)
         return base_err_set(a->err, BASE_E_INVALID, "Unknown index option '%.*s'",
@@ -261,7 +262,7 @@ static int add_index(struct cqli_analysis *a, const struct base_table *old, stru
                                   BASE_SLICE_ARG(index.name), BASE_SLICE_ARG(same->name));
     }
     if (old->next_index_id == UINT32_MAX || old->index_count >= BASE_COLUMNS_MAX)
-        return base_err_set(a->err, BASE_E_LIMIT, "a table has at most %d indexes",
+        return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d indexes",
                             BASE_COLUMNS_MAX);
     struct base_index *indexes;
     struct base_table *table = copy_table(a, old, &indexes);

@@ -75,7 +75,8 @@ static size_t count_names(const struct cql_name_item *item)
 
 static int too_many_columns(struct cqli_analysis *a)
 {
-    return base_err_set(a->err, BASE_E_LIMIT, "a table has at most %d columns", BASE_COLUMNS_MAX);
+    return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d columns",
+                        BASE_COLUMNS_MAX);
 }
 
 /* Creates a draft from `old` (NULL for a new table) with capacity for the statement's columns. */

@@ -43,7 +43,8 @@ static int add_field(struct cqli_analysis *a, const struct base_keyspace *keyspa
 {
     const struct base_type *type;
     if (draft->type.param_count == FIELDS_MAX)
-        return base_err_set(a->err, BASE_E_LIMIT, "a user type has at most %d fields", FIELDS_MAX);
+        return base_err_set(a->err, BASE_E_LIMIT, "a user type can have at most %d fields",
+                            FIELDS_MAX);
     int rc = cqli_resolve_type(a, keyspace, def->type, &type);
     if (rc == BASE_OK && type->kind == BASE_TYPE_COUNTER)
         rc = base_err_set(a->err, BASE_E_INVALID, "A user type cannot contain counters");
@@ -153,7 +154,8 @@ static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keysp
     if (!draft)
         return cqli_no_memory(a);
     if (old->type->param_count > FIELDS_MAX)
-        return base_err_set(a->err, BASE_E_LIMIT, "a user type has at most %d fields", FIELDS_MAX);
+        return base_err_set(a->err, BASE_E_LIMIT, "a user type can have at most %d fields",
+                            FIELDS_MAX);
     for (uint32_t i = 0; i < old->type->param_count; i++) {
         draft->names[i] = old->type->field_names[i];
         draft->params[i] = old->type->params[i];
@@ -174,7 +176,7 @@ static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keysp
     case CQL_ALTER_NONE:
         break;
     }
-    return base_err_set(a->err, BASE_E_SYNTAX, "ALTER TYPE takes ADD and RENAME");
+    return base_err_set(a->err, BASE_E_SYNTAX, "ALTER TYPE supports only ADD and RENAME");
 }
 
 int cqli_analyze_type(struct cqli_analysis *a)

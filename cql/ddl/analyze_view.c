@@ -215,8 +215,8 @@ static int check_options(struct cqli_analysis *a, const struct base_table *view)
 {
     if (view->options.transactional)
         return base_err_set(a->err, BASE_E_INVALID,
-                            "transactional_mode must be off for a materialized view: it follows "
-                            "its table's writes");
+                            "transactional_mode must be off for a materialized view, because it is "
+                            "updated by writes to its base table");
     return view->options.gc_grace_s
                ? BASE_OK
                : base_err_set(a->err, BASE_E_INVALID,

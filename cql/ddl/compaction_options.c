@@ -77,7 +77,7 @@ static int check_word(struct cqli_analysis *a, struct cqli_map *map,
         if (base_slice_equal_nocase(value, base_slice(word, (size_t)(end - word))))
             return BASE_OK;
     }
-    return base_err_set(a->err, BASE_E_CONFIG, "%.*s is not valid for %s: give one of%.*s",
+    return base_err_set(a->err, BASE_E_CONFIG, "%.*s is not valid for %s: expected one of%.*s",
                         BASE_SLICE_ARG(value), option->key, (int)strlen(option->words) - 1,
                         option->words);
 }
@@ -101,7 +101,7 @@ static int check_size(struct cqli_analysis *a, struct cqli_map *map, const char 
             cqli_slice_to_double(number, &v) && v >= 0)
             return BASE_OK;
     return base_err_set(a->err, BASE_E_CONFIG,
-                        "%.*s is not a valid size for %s: write it like 100MiB",
+                        "%.*s is not a valid size for %s: expected a value such as 100MiB",
                         BASE_SLICE_ARG(value), key);
 }
 
@@ -124,9 +124,10 @@ static int check_scaling(struct cqli_analysis *a, struct cqli_map *map)
             (letter ? cqli_slice_to_i64(base_slice(one.data + 1, one.len - 1), &w) && w >= 2
                     : cqli_slice_to_i64(one, &w)))
             continue;
-        return base_err_set(a->err, BASE_E_CONFIG,
-                            "Scaling parameter %.*s must be N, L2 and up, T2 and up, or a number",
-                            BASE_SLICE_ARG(one));
+        return base_err_set(
+            a->err, BASE_E_CONFIG,
+            "Scaling parameter %.*s must be N, L<n> or T<n> with n >= 2, or an integer",
+            BASE_SLICE_ARG(one));
     }
     return BASE_OK;
 }
@@ -225,8 +226,8 @@ int cqli_compaction_options(struct cqli_analysis *a, const struct cql_term *valu
         return rc == BASE_OK ? build_stored_options(a, &strategies[i], &kept, out) : rc;
     }
     return base_err_set(a->err, BASE_E_CONFIG,
-                        "Unable to find compaction strategy class '%.*s': "
-                        "SizeTieredCompactionStrategy, LeveledCompactionStrategy, "
-                        "TimeWindowCompactionStrategy and UnifiedCompactionStrategy are there",
+                        "Unable to find compaction strategy class '%.*s': the supported classes "
+                        "are SizeTieredCompactionStrategy, LeveledCompactionStrategy, "
+                        "TimeWindowCompactionStrategy and UnifiedCompactionStrategy",
                         BASE_SLICE_ARG(class));
 }

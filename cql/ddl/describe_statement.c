@@ -412,7 +412,7 @@ static int describe_element(struct describe *d)
     case CQL_DESCRIBE_AGGREGATE:
         return not_found_error(d, "User defined aggregate ", name, "", keyspace->name);
     default:
-        return base_err_set(d->err, BASE_E_INTERNAL, "DESCRIBE of what?");
+        return base_err_set(d->err, BASE_E_INTERNAL, "unknown DESCRIBE target");
     }
 }
 
@@ -487,7 +487,7 @@ static int describe(struct describe *d, const struct cql_describe_facts *facts)
     case CQL_DESCRIBE_ANY:
         return describe_any(d);
     }
-    return base_err_set(d->err, BASE_E_INTERNAL, "DESCRIBE of what?");
+    return base_err_set(d->err, BASE_E_INTERNAL, "unknown DESCRIBE target");
 }
 
 /* Allocates the result's column descriptions in the arena and sets the `has_create_statement`

@@ -70,7 +70,8 @@ static int put_centre(struct cqli_analysis *a, struct cqli_map *map, struct base
     if (has_option(map, centre))
         return BASE_OK;
     if (map->count == BASE_COUNT(map->items))
-        return base_err_set(a->err, BASE_E_LIMIT, "replication: more than %zu options", map->count);
+        return base_err_set(a->err, BASE_E_LIMIT, "replication: too many options (limit %zu)",
+                            map->count);
     map->items[map->count++] = (struct base_option){centre, factor};
     return BASE_OK;
 }
@@ -202,8 +203,8 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
             "Unable to use given strategy class: LocalStrategy is reserved for internal use.");
     else
         rc = base_err_set(a->err, BASE_E_CONFIG,
-                          "Unable to find replication strategy class '%.*s': SimpleStrategy and "
-                          "NetworkTopologyStrategy are there",
+                          "Unable to find replication strategy class '%.*s': the supported classes "
+                          "are SimpleStrategy and NetworkTopologyStrategy",
                           BASE_SLICE_ARG(class));
     if (rc == BASE_OK)
         rc = cqli_map_put(a, &map, "class", name);

@@ -85,15 +85,15 @@ int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct c
         BASE_ASSERT(value);
         if (key->kind == CQL_TERM_MAP || value->kind == CQL_TERM_MAP)
             return base_err_set(a->err, BASE_E_SYNTAX,
-                                "Invalid map value for property %s: it may not hold a map", what);
+                                "Invalid map value for property %s: nested maps are not allowed",
+                                what);
         if (map->count == BASE_COUNT(map->items))
-            return base_err_set(a->err, BASE_E_LIMIT, "property %s: more than %zu options", what,
-                                map->count);
+            return base_err_set(a->err, BASE_E_LIMIT, "property %s: too many options (limit %zu)",
+                                what, map->count);
         for (size_t i = 0; i < map->count; i++)
             if (base_slice_equal(map->items[i].key, key->text))
-                return base_err_set(a->err, BASE_E_SYNTAX,
-                                    "property %s: option '%.*s' is given twice", what,
-                                    BASE_SLICE_ARG(key->text));
+                return base_err_set(a->err, BASE_E_SYNTAX, "property %s: duplicate option '%.*s'",
+                                    what, BASE_SLICE_ARG(key->text));
         map->items[map->count++] = (struct base_option){key->text, value->text};
     }
     return BASE_OK;
@@ -114,8 +114,8 @@ int cqli_map_put(struct cqli_analysis *a, struct cqli_map *map, const char *key,
                  struct base_slice value)
 {
     if (map->count == BASE_COUNT(map->items))
-        return base_err_set(a->err, BASE_E_LIMIT, "property %s: more than %zu options", map->what,
-                            map->count);
+        return base_err_set(a->err, BASE_E_LIMIT, "property %s: too many options (limit %zu)",
+                            map->what, map->count);
     map->items[map->count++] = (struct base_option){base_slice_str(key), value};
     return BASE_OK;
 }

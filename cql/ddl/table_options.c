@@ -187,12 +187,12 @@ static int retry_policy(const struct option *o, union base_table_option_place at
     base_buf_fini(&text);
     if (rc == BASE_E_NOMEM)
         return cqli_no_memory(o->a);
-    return rc == BASE_OK ? rc
-                         : base_err_set(o->a->err, BASE_E_CONFIG,
-                                        "Invalid value %.*s for option '%.*s': give ALWAYS, NEVER, "
-                                        "99p, 50ms, MIN(99p,50ms) or "
-                                        "MAX(99p,50ms)",
-                                        BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(o->a->err, BASE_E_CONFIG,
+                              "Invalid value %.*s for option '%.*s': expected ALWAYS, NEVER, or a "
+                              "value such as 99p, 50ms, MIN(99p,50ms) or MAX(99p,50ms)",
+                              BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
 }
 
 static int read_repair(const struct option *o, union base_table_option_place at)
@@ -219,11 +219,10 @@ static int transactional_mode(const struct option *o, union base_table_option_pl
     *at.flag = base_slice_equal_nocase(o->value->text, LIT("full"));
     if (*at.flag || base_slice_equal_nocase(o->value->text, LIT("off")))
         return BASE_OK;
-    return base_err_set(
-        o->a->err, BASE_E_CONFIG,
-        "transactional_mode must be off or full (got %.*s): here plain reads and writes of a table "
-        "are either all transactions, or none is",
-        BASE_SLICE_ARG(o->value->text));
+    return base_err_set(o->a->err, BASE_E_CONFIG,
+                        "transactional_mode must be off or full (got %.*s): either all plain reads "
+                        "and writes of a table are transactional, or none are",
+                        BASE_SLICE_ARG(o->value->text));
 }
 
 /* Accepts transactional_migration_from = 'none', which Cassandra prints alongside
@@ -234,8 +233,8 @@ static int migration_from(const struct option *o)
     if (rc != BASE_OK || base_slice_equal_nocase(o->value->text, LIT("none")))
         return rc;
     return base_err_set(o->a->err, BASE_E_CONFIG,
-                        "transactional_migration_from must be none (got %.*s): a table's mode "
-                        "changes at once, nothing is migrated",
+                        "transactional_migration_from must be none (got %.*s): a change of "
+                        "transactional_mode takes effect immediately, without migration",
                         BASE_SLICE_ARG(o->value->text));
 }
 
@@ -245,9 +244,10 @@ static int memtable(const struct option *o, union base_table_option_place at)
     if (rc != BASE_OK)
         return rc;
     if (!base_slice_equal(o->value->text, LIT("default")))
-        return base_err_set(o->a->err, BASE_E_CONFIG,
-                            "Memtable configuration \"%.*s\" not found: there is only default",
-                            BASE_SLICE_ARG(o->value->text));
+        return base_err_set(
+            o->a->err, BASE_E_CONFIG,
+            "Memtable configuration \"%.*s\" not found: only \"default\" is supported",
+            BASE_SLICE_ARG(o->value->text));
     *at.text = o->value->text;
     return BASE_OK;
 }
@@ -385,8 +385,8 @@ static int compression(const struct option *o, union base_table_option_place at)
         base_compressor_by_name(name) <= BASE_COMPRESS_NONE)
         return base_err_set(
             o->a->err, BASE_E_CONFIG,
-            "Could not create Compression for type %.*s: LZ4Compressor, ZstdCompressor, "
-            "SnappyCompressor, DeflateCompressor and NoopCompressor are there",
+            "Could not create Compression for type %.*s: the supported classes are LZ4Compressor, "
+            "ZstdCompressor, SnappyCompressor, DeflateCompressor and NoopCompressor",
             BASE_SLICE_ARG(class));
     kept = map;
     rc = check_compression(o->a, name, &map, &kept);
@@ -401,8 +401,8 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
     return base_tombstone_gc_parse(mode, &gc)
                ? BASE_OK
                : base_err_set(o->a->err, BASE_E_CONFIG,
-                              "Invalid value for tombstone_gc mode: %.*s: give repair, timeout, "
-                              "immediate or disabled",
+                              "Invalid value for tombstone_gc mode: %.*s: expected repair, "
+                              "timeout, immediate or disabled",
                               BASE_SLICE_ARG(mode));
 }
 
@@ -426,7 +426,8 @@ static int tombstone_gc(const struct option *o, struct base_table_options *t)
         return rc;
     struct base_slice mode = cqli_map_take(&map, "mode");
     if (map.count)
-        return base_err_set(o->a->err, BASE_E_CONFIG, "Unknown tombstone_gc option %.*s: give mode",
+        return base_err_set(o->a->err, BASE_E_CONFIG,
+                            "Unknown tombstone_gc option %.*s: the only supported option is 'mode'",
                             BASE_SLICE_ARG(map.items[0].key));
     if (mode.data && (rc = check_tombstone_gc(o, mode)) != BASE_OK)
         return rc;

@@ -493,7 +493,7 @@ static int prepare_bind(struct cqli_scope *scope, const struct cql_term *term,
             .type = to->type};
     else if (!cqli_type_same(spec->type, to->type))
         return base_err_set(p->err, BASE_E_INVALID,
-                            "the marker :%.*s stands for values of two types",
+                            "bind marker :%.*s is used for values of two different types",
                             BASE_SLICE_ARG(term->text));
     return cqli_expr_finish(p, expr, out);
 }
@@ -576,7 +576,7 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
         return prepare_items(scope, term, to, out);
     case CQL_TERM_WORD:
     case CQL_TERM_STAR:
-        return base_err_set(scope->p->err, BASE_E_INVALID, "a value is expected, not %.*s",
+        return base_err_set(scope->p->err, BASE_E_INVALID, "expected a value, got %.*s",
                             BASE_SLICE_ARG(term->text));
     default:
         return prepare_constant(scope, term, to, out);

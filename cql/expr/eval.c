@@ -117,7 +117,7 @@ static int eval_collection(const struct cqli_expr *expr, struct cqli_eval *eval,
 int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type)
 {
     char text[CQLI_TYPE_TEXT];
-    return base_err_set(eval->err, BASE_E_CORRUPT, "damaged value: its bytes are not a %s",
+    return base_err_set(eval->err, BASE_E_CORRUPT, "corrupt value of type %s",
                         cqli_type_text_of(type, text));
 }
 
@@ -317,7 +317,7 @@ int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct 
         break;
     }
     return base_err_set(eval->err, BASE_E_INVALID,
-                        "an aggregate is evaluated over the rows of a group");
+                        "an aggregate function can only be evaluated over a group of rows");
 }
 
 bool cqli_value_is_missing(const struct base_type *type, const struct cql_value *value)

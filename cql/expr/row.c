@@ -157,7 +157,8 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
         if (rc != BASE_OK)
             return rc;
         if (position)
-            return base_err_set(err, BASE_E_CORRUPT, "a row's key of table %.*s has %zu components",
+            return base_err_set(err, BASE_E_CORRUPT,
+                                "corrupt clustering key in table %.*s: found only %zu components",
                                 BASE_SLICE_ARG(table->name), i);
         scratch_value(row, slot, at);
     }
@@ -273,7 +274,7 @@ int cqli_row_load(struct cqli_row *row, const struct base_live_row *live, struct
     if (rc == BASE_OK && fetch->static_count)
         rc = load_row(row, live->static_row, fetch->statics, fetch->static_count, false, err);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "a row of table %.*s cannot be read: %s",
+        return base_err_set(err, rc, "cannot read a row of table %.*s: %s",
                             BASE_SLICE_ARG(fetch->table->name), base_err_words(rc));
     resolve_scratch_offsets(row, fetch->regulars, fetch->regular_count);
     resolve_scratch_offsets(row, fetch->statics, fetch->static_count);
@@ -313,7 +314,7 @@ static int walk_begin(const struct cqli_row *row, const struct base_column *colu
     if (encoded.len == 0)
         return BASE_OK;
     if (!base_row_decode(encoded, &head))
-        return base_err_set(err, BASE_E_CORRUPT, "a row of table %.*s cannot be read",
+        return base_err_set(err, BASE_E_CORRUPT, "corrupt row in table %.*s",
                             BASE_SLICE_ARG(row->fetch->table->name));
     walk->it = base_cells_begin(&head);
     walk->any = true;
@@ -398,8 +399,8 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
     if (rc == BASE_OK && more < 0)
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "times of column %.*s: %s", BASE_SLICE_ARG(column->name),
-                            base_err_words(rc));
+        return base_err_set(err, rc, "cannot read the write times or TTLs of column %.*s: %s",
+                            BASE_SLICE_ARG(column->name), base_err_words(rc));
     if (count == 0 || buf.len == 0)
         return BASE_OK;
     if (list)
@@ -423,7 +424,8 @@ static int greatest_time(struct cqli_row *row, const struct base_column *column,
     for (; (more = walk_next(&walk, &cell)) > 0; any = true)
         greatest = cell.ts > greatest ? cell.ts : greatest;
     if (more < 0)
-        return base_err_set(err, BASE_E_CORRUPT, "times of column %.*s: damaged",
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "cannot read the write times of column %.*s: corrupt cells",
                             BASE_SLICE_ARG(column->name));
     if (!any)
         return BASE_OK;

@@ -76,8 +76,7 @@ static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
         return prepare_reference(scope, term, out);
     if (!scope->selection || !p->table)
         return base_err_set(p->err, BASE_E_SYNTAX, /* a syntax error in Cassandra too */
-                            "a value is expected, and '%.*s' is the name of a column",
-                            BASE_SLICE_ARG(term->text));
+                            "expected a value, got column name '%.*s'", BASE_SLICE_ARG(term->text));
     const struct base_column *column = base_table_column(p->table, term->text);
     if (!column)
         return cqli_undefined_column(p->err, p->table, term->text);

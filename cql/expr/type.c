@@ -190,7 +190,7 @@ static bool literal_fits(const struct cql_term *term, const struct base_type *ty
 {
     _Static_assert(BASE_LITERAL_STRING == 1 << CQL_TERM_STRING &&
                        BASE_LITERAL_BLOB == 1 << CQL_TERM_BLOB,
-                   "literals stand in base's order");
+                   "CQL literal kinds must be in the same order as the BASE_LITERAL flags");
     return base_type_traits[type->kind]->literals & 1u << term->kind;
 }
 
@@ -250,7 +250,7 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
     if (rc == BASE_E_INVALID)
         return refuse_text(p, kind, term->text);
     if (rc == BASE_E_LIMIT)
-        return base_err_set(p->err, BASE_E_INVALID, "a number of too many digits for \"%.*s\"",
+        return base_err_set(p->err, BASE_E_INVALID, "the number for \"%.*s\" has too many digits",
                             BASE_SLICE_ARG(receiver->name));
     return rc == BASE_OK ? rc : cqli_prepare_no_memory(p);
 }

@@ -222,8 +222,8 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
                             cqli_term_text(arg, text), function->name);
     if (function->op >= CQLI_SUM && !base_type_is_number(type))
         return base_err_set(p->err, BASE_E_INVALID,
-                            "Invalid call to function %s, none of its type signatures match (it "
-                            "takes numbers, not %s)",
+                            "Invalid call to function %s, none of its type signatures match "
+                            "(expected a numeric type, got %s)",
                             function->name, cqli_type_text_of(type, name));
     return cqli_call_make(scope, function,
                           function->op == CQLI_COUNT ? base_type_scalar(BASE_TYPE_BIGINT) : type,

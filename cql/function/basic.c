@@ -70,7 +70,7 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
     char text[CQLI_TERM_TEXT], type[CQLI_TYPE_TEXT];
     (void)factory, (void)to;
     if (!table)
-        return base_err_set(scope->p->err, BASE_E_INVALID, "token() needs a table");
+        return base_err_set(scope->p->err, BASE_E_INVALID, "token() requires a table");
     if (call->item_count != table->partition_key_count)
         return base_err_set(scope->p->err, BASE_E_INVALID,
                             "Invalid number of arguments in call to function system.token: %zu "

@@ -86,8 +86,8 @@ static int cast_to_time(const struct base_type *from, enum base_type_kind to,
     if (to == BASE_TYPE_TIMESTAMP)
         return base_buf_put(out, bytes, 8);
     if (!cqli_time_date(ms, bytes))
-        return base_err_set(eval->err, BASE_E_INVALID, "the timestamp %lld is beyond the dates",
-                            (long long)ms);
+        return base_err_set(eval->err, BASE_E_INVALID,
+                            "timestamp %lld is out of range for type date", (long long)ms);
     return base_buf_put(out, bytes, 4);
 }
 
@@ -106,8 +106,10 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
         rc = cqli_function_failed(eval->err,
                                   (const char *const[]){"cast", cqli_type_text_of(from, a),
                                                         cqli_type_text_of(call->type, b)},
-                                  3, "execution of 'cast %s as %s' failed: the value has none", a,
-                                  b);
+                                  3,
+                                  "execution of 'cast %s as %s' failed: the value cannot be "
+                                  "represented in the target type",
+                                  a, b);
     return cqli_eval_take(eval, &buf, rc, out);
 }
 
@@ -122,7 +124,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
     if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= BASE_TYPE_LIST))
         /* Cassandra's grammar allows only native types */
         return base_err_set(scope->p->err, BASE_E_SYNTAX,
-                            "a value is cast to a native type, not %.*s",
+                            "CAST requires a native target type, got %.*s",
                             BASE_SLICE_ARG(term->text));
     if (rc == BASE_OK && !from)
         rc = cqli_term_type(scope, term->items, &from);

@@ -221,7 +221,7 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
     uint8_t bytes[8];
     int64_t ms;
     if (!base_duration_decode(args[1].bytes, &duration))
-        return fail(call, eval, "damaged duration");
+        return fail(call, eval, "malformed duration");
     const bool date = type->kind == BASE_TYPE_DATE;
     if (date ? duration.ns != 0 : duration.ns % 1000000 != 0) {
         struct base_buf text;

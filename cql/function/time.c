@@ -60,8 +60,8 @@ static int put_ms(enum base_type_kind kind, int64_t ms, struct cqli_eval *eval,
     if (kind != BASE_TYPE_DATE)
         return cqli_eval_copy(eval, bytes, 8, out);
     if (!cqli_time_date(ms, bytes))
-        return base_err_set(eval->err, BASE_E_INVALID, "the timestamp %lld is beyond the dates",
-                            (long long)ms);
+        return base_err_set(eval->err, BASE_E_INVALID,
+                            "timestamp %lld is out of range for type date", (long long)ms);
     return cqli_eval_copy(eval, bytes, 4, out);
 }
 
@@ -107,8 +107,8 @@ static int run_bound_uuid(const struct cqli_expr *call, const struct cql_value *
     const bool max = call->function->op;
     int64_t ms = cqli_time_ms(call->items[0]->type, args[0].bytes);
     if (ms < -UUID_EPOCH_100NS / 10000 || ms > (1LL << 60) / 10000 - UUID_EPOCH_100NS / 10000 - 1)
-        return base_err_set(eval->err, BASE_E_INVALID, "a timeuuid cannot have the time %lld",
-                            (long long)ms);
+        return base_err_set(eval->err, BASE_E_INVALID,
+                            "timestamp %lld is out of range for type timeuuid", (long long)ms);
     uuid_set_time(id, (uint64_t)(ms * 10000 + UUID_EPOCH_100NS + (max ? 9999 : 0)));
     memset(id + 8, max ? 0x7F : 0x80, 8);
     return cqli_eval_copy(eval, id, 16, out);
@@ -174,7 +174,7 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
     int64_t ms = cqli_time_ms(type, args[0].bytes),
             start = call->item_count > 2 ? cqli_time_ms(call->items[2]->type, args[2].bytes) : 0;
     if (!base_duration_decode(args[1].bytes, &duration))
-        return base_err_set(eval->err, BASE_E_CORRUPT, "damaged duration");
+        return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     int rc = check_floor(type, &duration, &args[1], eval);
     if (rc != BASE_OK)
         return rc;
@@ -182,7 +182,7 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
         return base_err_set(eval->err, BASE_E_INVALID,
                             "The floor function starting time is greater than the provided time");
     if (!floor_by(ms, &duration, start, &ms))
-        return base_err_set(eval->err, BASE_E_INVALID, "the floor is out of range");
+        return base_err_set(eval->err, BASE_E_INVALID, "the result of floor() is out of range");
     return put_ms(call->type->kind, ms, eval, out);
 }
 
@@ -192,7 +192,7 @@ static int run_floor_time(const struct cqli_expr *call, const struct cql_value *
     struct base_duration duration;
     int64_t ns = (int64_t)base_get_be64(args[0].bytes.data);
     if (!base_duration_decode(args[1].bytes, &duration))
-        return base_err_set(eval->err, BASE_E_CORRUPT, "damaged duration");
+        return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     int rc = check_floor(call->items[0]->type, &duration, &args[1], eval);
     if (rc != BASE_OK)
         return rc;

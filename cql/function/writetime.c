@@ -19,7 +19,7 @@ struct cells {
 
 static int corrupt_collection(struct cqli_eval *eval)
 {
-    return base_err_set(eval->err, BASE_E_CORRUPT, "damaged value of a collection");
+    return base_err_set(eval->err, BASE_E_CORRUPT, "malformed collection value");
 }
 
 /* Cell selection. */
@@ -197,11 +197,13 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
         call->item_count == 1 ? column_of(call->items, &one) : NULL;
     const struct cqli_expr *column, *selection;
     if (!scope->selection)
-        return base_err_set(p->err, BASE_E_INVALID, "%s is for the selection of a SELECT",
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "%s can only be used in the selection clause of a SELECT statement",
                             function->name);
     if (!column_term)
         return base_err_set(p->err, BASE_E_SYNTAX,
-                            "%s takes one column, or a field or element of one", function->name);
+                            "%s requires one argument: a column, or a field or element of a column",
+                            function->name);
     int rc = cqli_term_prepare_typed(scope, column_term, &column);
     if (rc != BASE_OK)
         return rc;

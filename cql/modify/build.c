@@ -47,7 +47,7 @@ static int eval_timestamp(struct cqli_update *u, int64_t otherwise)
         if (value.state == CQL_VALUE_NULL)
             return fail(u, "Invalid null value of timestamp");
         if (value.state == CQL_VALUE_SET && value.bytes.len != 8)
-            return fail(u, "Invalid timestamp value: it has no 8 bytes");
+            return fail(u, "Invalid timestamp value: expected 8 bytes");
         if (value.state == CQL_VALUE_SET) {
             u->ts = (int64_t)base_get_be64(value.bytes.data);
             return check_timestamp(u);
@@ -71,7 +71,7 @@ static int eval_ttl(struct cqli_update *u)
         if (rc != BASE_OK)
             return rc;
         if (value.state == CQL_VALUE_SET && value.bytes.len != 4)
-            return fail(u, "Invalid TTL value: it has no 4 bytes");
+            return fail(u, "Invalid TTL value: expected 4 bytes");
         /* Null, like 0, means no TTL and overrides the table's default. */
         if (value.state != CQL_VALUE_UNSET)
             u->ttl = value.state == CQL_VALUE_SET ? (int32_t)base_get_be32(value.bytes.data) : 0;

@@ -237,7 +237,7 @@ static int load_existing(struct gather *g, struct base_slice encoded)
         return apply_new_cells(g);
     g->is_loaded = true;
     if (!base_row_decode(encoded, &row))
-        return base_err_set(g->u->eval.err, BASE_E_CORRUPT, "damaged row");
+        return base_err_set(g->u->eval.err, BASE_E_CORRUPT, "corrupt row");
     struct base_cells it = base_cells_begin(&row);
     while ((n = base_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
         if (cell.column != g->column->id ||
@@ -247,7 +247,7 @@ static int load_existing(struct gather *g, struct base_slice encoded)
             BASE_OK)
             return no_memory(g->u);
     }
-    return n < 0 ? base_err_set(g->u->eval.err, BASE_E_CORRUPT, "damaged cells")
+    return n < 0 ? base_err_set(g->u->eval.err, BASE_E_CORRUPT, "corrupt cells")
                  : apply_new_cells(g);
 }
 

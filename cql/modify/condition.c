@@ -177,7 +177,8 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_relation *
                              struct cqli_condition *c)
 {
     if (parsed->left == CQL_LEFT_TUPLE || parsed->left == CQL_LEFT_TOKEN || !parsed->columns)
-        return base_err_set(p->err, BASE_E_INVALID, "IF conditions are on single columns");
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "IF conditions can only be applied to single columns");
     int rc = cqli_column_find(p, parsed->columns->name, &c->column);
     if (rc != BASE_OK)
         return rc;

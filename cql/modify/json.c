@@ -84,7 +84,7 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
     while (blank < document.bytes.len && strchr(" \t\r\n", document.bytes.data[blank]))
         blank++;
     if (blank == document.bytes.len || document.bytes.data[blank] != '{') {
-        (void)base_err_set(u->eval.err, BASE_E_INVALID, "it is no object");
+        (void)base_err_set(u->eval.err, BASE_E_INVALID, "expected a JSON object");
         return no_map(u, document.bytes);
     }
     for (base_json_walk_begin(&walk, document.bytes);;) {

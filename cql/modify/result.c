@@ -35,7 +35,8 @@ static int no_memory(struct shown *s)
 
 static int corrupt_error(struct shown *s)
 {
-    return base_err_set(&s->run->exec->err, BASE_E_CORRUPT, "what a condition found is damaged");
+    return base_err_set(&s->run->exec->err, BASE_E_CORRUPT,
+                        "cannot decode the current values returned for a failed condition");
 }
 
 /* Column selection. */

@@ -261,7 +261,7 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
         return base_err_set(&run->exec->err, BASE_E_INVALID,
                             run->mutations.partitions.count
                                 ? "Batch with conditions cannot span multiple partitions"
-                                : "A conditional statement must name a partition");
+                                : "A conditional statement must specify a partition");
     int rc = cqli_batch_check_evaluated(run);
     if (rc != BASE_OK)
         return rc;

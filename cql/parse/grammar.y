@@ -52,11 +52,11 @@ struct place { /* an element index or slice bounds between square brackets */
 };
 enum { PROPERTIES_MAX = 64 };
 
-static const char why_function[] = "there are no user-defined functions yet";
-static const char why_trigger[] = "a trigger is Java code";
-static const char why_identity[] = "clients are not known by their certificates yet";
-static const char why_permission[] = "there is no authorizer yet: every role that can log in has all permissions";
-static const char why_mask[] = "there is no dynamic data masking yet";
+static const char why_function[] = "user-defined functions are not implemented yet";
+static const char why_trigger[] = "triggers require Java code";
+static const char why_identity[] = "client certificate authentication is not implemented yet";
+static const char why_permission[] = "authorization is not implemented yet; every role that can log in has all permissions";
+static const char why_mask[] = "dynamic data masking is not implemented yet";
 
 static void refuse(struct cqli_parse *p, const char *name, const char *why)
 {
@@ -128,7 +128,7 @@ static void add_property(struct cqli_parse *p, struct base_slice name, const str
     property->value = value;
     for (int count = 0; *at; at = &(*at)->next) {
         if (++count >= PROPERTIES_MAX) { /* The limit also bounds the duplicate search below. */
-            cqli_fail_at(p, p->token.start, BASE_E_LIMIT, "more than %d properties", PROPERTIES_MAX);
+            cqli_fail_at(p, p->token.start, BASE_E_LIMIT, "too many properties (limit %d)", PROPERTIES_MAX);
             return;
         }
         if (base_slice_equal((*at)->name, name)) {
@@ -183,7 +183,7 @@ static void role_statement(struct cqli_parse *p, enum cql_statement_kind kind, b
 }
 
 %stack_overflow {
-    cqli_fail_at(p, p->token.start, BASE_E_LIMIT, "types or terms are nested too deep");
+    cqli_fail_at(p, p->token.start, BASE_E_LIMIT, "types or terms are nested too deeply");
 }
 
 input ::= statement semicolons.
@@ -419,7 +419,7 @@ comparator(A) ::= QUOTED_NAME(K) DOT type_word(W). { A = (struct span){K.start, 
 comparator(A) ::= STRING(S). { A = span_of(S, S); }
 comparator(A) ::= IDENT(W) LP INTEGER RP(E). {
     A = span_of(W, E);
-    cqli_fail_at(p, W.start, BASE_E_SYNTAX, "CQL types have no length: write %.*s", (int)W.len, (const char *)W.start);
+    cqli_fail_at(p, W.start, BASE_E_SYNTAX, "CQL types do not accept a length: use %.*s", (int)W.len, (const char *)W.start);
 }
 type_word(A) ::= IDENT(W). { A = span_of(W, W); }
 type_word(A) ::= QUOTED_NAME(W). { A = span_of(W, W); }

@@ -22,7 +22,7 @@ with_properties ::= WITH properties.
 
 index_targets ::= index_target.
 index_targets ::= index_targets COMMA(T) index_target. {
-    cqli_fail_at(p, T.start, BASE_E_INVALID, "an index on several columns: Ringlet's indexes have one column each");
+    cqli_fail_at(p, T.start, BASE_E_INVALID, "multi-column indexes are not supported");
 }
 index_target ::= ident(C). { index_target(p, C, CQL_INDEX_PLAIN); }
 index_target ::= name(F) LP ident(C) RP. {
@@ -236,4 +236,4 @@ mask_function ::= ident LP RP.
 mask_function ::= ident LP terms RP.
 alteration ::= ALTER alter_if_exists ident mask.
 alteration ::= ALTER alter_if_exists ident DROP MASKED. { refuse(p, "DROP MASKED", why_mask); }
-alteration ::= DROP COMPACT STORAGE. { refuse(p, "DROP COMPACT STORAGE", "it is disabled, as by default in Cassandra"); }
+alteration ::= DROP COMPACT STORAGE. { refuse(p, "DROP COMPACT STORAGE", "it is disabled, as it is by default in Cassandra"); }

@@ -67,7 +67,7 @@ call(A) ::= path(P) LP terms(L) RP(E). { A = cqli_call(p, P, L, E.start + E.len)
 call(A) ::= path(P) LP STAR(S) RP(E). {
     struct cqli_terms args = {0};
     if (P && (P->kind != CQL_TERM_COLUMN || !base_slice_equal(P->text, BASE_SLICE_LIT("count"))))
-        cqli_fail_at(p, S.start, BASE_E_SYNTAX, "* stands only in count(*)");
+        cqli_fail_at(p, S.start, BASE_E_SYNTAX, "* is only allowed as an argument in count(*)");
     cqli_terms_add(&args, cqli_term(p, CQL_TERM_STAR, S));
     A = cqli_call(p, P, args, E.start + E.len);
 }
@@ -77,7 +77,7 @@ call(A) ::= path(P) LP term(X) AS comparator(C) RP(E). {
     cqli_terms_add(&items, X);
     A = NULL;
     if (P && (P->kind != CQL_TERM_COLUMN || !base_slice_equal(P->text, BASE_SLICE_LIT("cast"))))
-        cqli_fail_at(p, P->source.data, BASE_E_SYNTAX, "AS stands only in CAST(… AS type)");
+        cqli_fail_at(p, P->source.data, BASE_E_SYNTAX, "AS in a function call is only allowed in CAST(… AS type)");
     else if (P)
         A = cqli_compose(p, CQL_TERM_CAST, items, P->source.data, E.start + E.len);
     if (A)
@@ -98,7 +98,7 @@ place(A) ::= term(T). {
 place(A) ::= from(F) RANGE to(T). {
     A = (struct place){.slice = true};
     if (F && T && F->source.len + T->source.len == 0)
-        cqli_fail_at(p, F->source.data, BASE_E_SYNTAX, "a slice needs a bound: [from ..], [.. to] or [from .. to]");
+        cqli_fail_at(p, F->source.data, BASE_E_SYNTAX, "a slice requires at least one bound: [from ..], [.. to] or [from .. to]");
     cqli_terms_add(&A.at, F);
     cqli_terms_add(&A.at, T);
 }
@@ -173,7 +173,7 @@ relation(A) ::= LP relation(R) RP. { A = R; }
 relation(A) ::= name(F) LP ident COMMA term RP. {
     A = NULL;
     if (base_slice_equal(cqli_identifier(p, F), BASE_SLICE_LIT("expr")))
-        cqli_fail_at(p, F.start, BASE_E_INVALID, "expr(index, value) is for custom indexes that Ringlet does not have");
+        cqli_fail_at(p, F.start, BASE_E_INVALID, "expr(index, value) requires a custom index, which Ringlet does not support");
     else
         cqli_fail_at(p, F.start, BASE_E_SYNTAX, "no viable alternative at input '%.*s'", F.len > 40 ? 40 : (int)F.len,
                      (const char *)F.start);

@@ -181,7 +181,7 @@ static const struct {
     int kind;
     const char *name;
 } others[] = {
-    {CQLI_TOKEN_END, "the end"},
+    {CQLI_TOKEN_END, "end of input"},
     {CQLI_TK_IDENT, "a name"},
     {CQLI_TK_QUOTED_NAME, "a quoted name"},
     {CQLI_TK_STRING, "a string"},

@@ -52,15 +52,15 @@ again:
         [ \t\r\n]+                  { goto again; }
         ("--" | "//") [^\r\n\x00]*  { goto again; }
         "/*" ([^*] | "*"+ [^*/])* "*"+ "/" { goto again; }
-        "/*"                        { BAD("a comment that does not end"); }
+        "/*"                        { BAD("unterminated comment"); }
 
         "'" ([^'] | "''")* "'"  { TOKEN(CQLI_TK_STRING); }
-        "'"                         { BAD("a string that does not end"); }
+        "'"                         { BAD("unterminated string"); }
         "$$" ([^$] | "$" [^$])* "$$" { TOKEN(CQLI_TK_STRING); }
-        "$$"                        { BAD("a string that does not end"); }
+        "$$"                        { BAD("unterminated string"); }
         "\"" ([^"] | "\"\"")+ "\"" { TOKEN(CQLI_TK_QUOTED_NAME); }
-        "\"\""                      { BAD("an empty name"); }
-        "\""                        { BAD("a quoted name that does not end"); }
+        "\"\""                      { BAD("empty quoted name"); }
+        "\""                        { BAD("unterminated quoted name"); }
 
         integer                     { TOKEN(CQLI_TK_INTEGER); }
         integer / ".."              { TOKEN(CQLI_TK_INTEGER); } /* m[1..2] */
@@ -100,7 +100,7 @@ again:
         "*"  { TOKEN(CQLI_TK_STAR); }
         "/"  { TOKEN(CQLI_TK_SLASH); }
         "%"  { TOKEN(CQLI_TK_PERCENT); }
-        *    { BAD("a character that CQL does not know"); }
+        *    { BAD("unexpected character"); }
         $    { lexer->cursor = limit; return (struct cqli_token){limit, 0, CQLI_TOKEN_END, NULL}; }
     */
 }

@@ -118,7 +118,7 @@ struct base_slice cqli_type_text(struct cqli_parse *p, const uint8_t *start, con
 static int check_text(struct cqli_parse *p)
 {
     if (p->text.len > CQL_TEXT_LEN_MAX)
-        return base_err_set(p->err, BASE_E_LIMIT, "a statement of %zu bytes: the limit is %u",
+        return base_err_set(p->err, BASE_E_LIMIT, "statement is too long: %zu bytes (limit %u)",
                             p->text.len, CQL_TEXT_LEN_MAX);
     if (p->text.len &&
         base_value_validate(base_type_scalar(BASE_TYPE_TEXT), p->text, NULL) != BASE_OK)

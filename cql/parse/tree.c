@@ -33,7 +33,7 @@ struct cql_term *cqli_compose(struct cqli_parse *p, enum cql_term_kind kind,
                               struct cqli_terms items, const uint8_t *start, const uint8_t *end)
 {
     if (items.depth >= CQL_TERM_DEPTH_MAX)
-        cqli_fail_at(p, start, BASE_E_LIMIT, "types or terms are nested too deep");
+        cqli_fail_at(p, start, BASE_E_LIMIT, "types or terms are nested too deeply");
     struct cql_term *term = p->rc == BASE_OK ? cqli_zalloc(p, sizeof *term) : NULL;
     if (!term)
         return NULL;
@@ -115,9 +115,9 @@ struct cql_term *cqli_braces(struct cqli_parse *p, struct cqli_terms entries, co
             return NULL;
         next = value->next;
         if (key->kind != CQL_TERM_COLUMN) {
-            cqli_fail_at(
-                p, key->source.data, BASE_E_SYNTAX, "the name of a field was expected at '%.*s'",
-                key->source.len > 40 ? 40 : (int)key->source.len, (const char *)key->source.data);
+            cqli_fail_at(p, key->source.data, BASE_E_SYNTAX, "expected a field name at '%.*s'",
+                         key->source.len > 40 ? 40 : (int)key->source.len,
+                         (const char *)key->source.data);
             return NULL;
         }
         value->field = key->text;
@@ -136,7 +136,7 @@ struct cql_term *cqli_call(struct cqli_parse *p, const struct cql_term *path,
     name.name = path->text;
     if (path->kind == CQL_TERM_FIELD) {
         if (path->items->kind != CQL_TERM_COLUMN) {
-            cqli_fail_at(p, path->source.data, BASE_E_SYNTAX, "'%.*s' is no function's name",
+            cqli_fail_at(p, path->source.data, BASE_E_SYNTAX, "'%.*s' is not a valid function name",
                          path->source.len > 80 ? 80 : (int)path->source.len,
                          (const char *)path->source.data);
             return NULL;

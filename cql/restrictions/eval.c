@@ -48,7 +48,7 @@ static int split_tuple(const struct cqli_restrictions *r, uint32_t first, uint32
         if (n >= 0 && base_get_raw(&in, (size_t)n, &value.bytes))
             value.state = CQL_VALUE_SET;
         else if (n >= 0)
-            return base_err_set(eval->err, BASE_E_INVALID, "A value tuple is cut");
+            return base_err_set(eval->err, BASE_E_INVALID, "Truncated value tuple");
         int rc = key_value(&r->table->columns[first + i], eval, &value, &out[i]);
         if (rc != BASE_OK)
             return rc;
@@ -94,7 +94,8 @@ static int list_alternatives(const struct cqli_restrictions *r, const struct cql
     if (value.state != CQL_VALUE_SET)
         return key_value(column, eval, &value, &whole);
     if (!base_elements_begin(&it, type, value.bytes))
-        return base_err_set(eval->err, BASE_E_INVALID, "The values of %.*s's IN are no list",
+        return base_err_set(eval->err, BASE_E_INVALID,
+                            "Invalid IN values for column %.*s: expected a list",
                             BASE_SLICE_ARG(column->name));
     out->values =
         base_arena_alloc(eval->arena, ((size_t)it.left * c->count + 1) * sizeof *out->values);
@@ -104,7 +105,8 @@ static int list_alternatives(const struct cqli_restrictions *r, const struct cql
         struct cql_value element = {.state = CQL_VALUE_SET};
         bool is_null;
         if (!base_elements_next(&it, &element.bytes, &is_null))
-            return base_err_set(eval->err, BASE_E_INVALID, "The values of %.*s's IN are cut",
+            return base_err_set(eval->err, BASE_E_INVALID,
+                                "Invalid IN values for column %.*s: truncated list",
                                 BASE_SLICE_ARG(column->name));
         struct base_slice *at = out->values + out->count * c->count;
         if (is_null)
@@ -151,7 +153,7 @@ int cqli_ckey_values(const struct base_table *table, struct base_slice ckey,
         int rc = base_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
                                &position, err);
         if (rc == BASE_OK && position)
-            rc = base_err_set(err, BASE_E_CORRUPT, "a row's key is cut");
+            rc = base_err_set(err, BASE_E_CORRUPT, "truncated clustering key");
         if (rc != BASE_OK)
             return rc;
         values[i] = base_buf_view(&value);

@@ -93,7 +93,7 @@ static int cut_slices(struct cqli_select_run *run, struct base_slice ckey)
 static int bad_state(struct cqli_select_run *run)
 {
     return base_err_set(&run->exec->err, BASE_E_INVALID,
-                        "Invalid value for the paging state: it is another statement's");
+                        "Invalid value for the paging state: it belongs to a different statement");
 }
 
 /* Checks that the paging state's partition is in the target. If the statement names its partitions,

@@ -230,9 +230,9 @@ int cqli_select_order(struct cqli_prepare *p, struct cqli_select *select)
     const struct cqli_restrictions *r = select->restrictions;
     size_t position = 0;
     if (parsed->ann_of)
-        return base_err_set(
-            p->err, BASE_E_INVALID,
-            "ANN ordering needs an index on a vector column, which this version does not have");
+        return base_err_set(p->err, BASE_E_INVALID,
+                            "ANN ordering requires an index on a vector column, which this version "
+                            "does not support");
     if (!parsed->order_by)
         return BASE_OK;
     if (r->uses_index)

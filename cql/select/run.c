@@ -334,8 +334,8 @@ static int stop_result_growth(struct cqli_select_run *run)
     if (run->paged)
         return BASE_OK;
     return base_err_set(&run->exec->err, BASE_E_OVERLOADED,
-                        "The result has become larger (%zu bytes) than there is room for: use "
-                        "paging, or ask again when other results have been read",
+                        "The result (%zu bytes so far) exceeds the memory available for results: "
+                        "use paging, or retry after other results have been read",
                         run->exec->result.rows.len);
 }
 
@@ -419,7 +419,7 @@ enum cql_answer cqli_select_start(struct cql_exec *exec)
     }
     if (exec->tracing)
         exec->ports->ops->trace(exec->ports, "Executing a read of %s of %.*s.%.*s",
-                                run->is_range ? "a range of tokens" : "partitions",
+                                run->is_range ? "a token range" : "partitions",
                                 BASE_SLICE_ARG(select->table->keyspace),
                                 BASE_SLICE_ARG(select->table->name));
     return drive(run);

@@ -99,9 +99,9 @@ static int put_references(struct cqli_transaction_run *run, struct cqli_eval *ev
             rc = base_buf_put_slice(&result->rows, value.bytes);
     }
     result->row_count = 1;
-    return rc == BASE_OK
-               ? rc
-               : base_err_set(eval->err, rc, "the result of a transaction: %s", base_err_words(rc));
+    return rc == BASE_OK ? rc
+                         : base_err_set(eval->err, rc, "build the transaction result: %s",
+                                        base_err_words(rc));
 }
 
 static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)

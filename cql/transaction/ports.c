@@ -21,7 +21,7 @@ static int note_read(struct cqli_inner *inner, const struct cql_read *read, stru
     if (!cmd || !columns)
         return base_err_no_memory(err, NULL);
     if (inner->read_count == CQLI_TRANSACTION_READS_MAX)
-        return base_err_set(err, BASE_E_INVALID, "a transaction reads more than %d times",
+        return base_err_set(err, BASE_E_INVALID, "too many reads in a transaction (limit %d)",
                             CQLI_TRANSACTION_READS_MAX);
     if (!inner->reads && !(inner->reads = base_arena_alloc(
                                inner->arena, CQLI_TRANSACTION_READS_MAX * sizeof *inner->reads)))

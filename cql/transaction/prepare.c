@@ -133,7 +133,7 @@ static int prepare_reference(struct cqli_prepare *p, const struct cql_selector *
         return rc;
     if (cqli_expr_has_aggregate(expr))
         return base_err_set(p->err, BASE_E_INVALID,
-                            "An aggregate needs rows of its own: SELECT … FROM");
+                            "An aggregate function in a transaction requires SELECT … FROM");
     const struct cqli_let *let = cqli_let_of(t, parsed->term);
     *out = expr;
     *spec = (struct cql_column_spec){

@@ -92,7 +92,7 @@ static int gather_partitions(struct cqli_transaction_run *run)
     return what->partition_count <= BASE_TRANSACTION_PARTITIONS_MAX
                ? BASE_OK
                : base_err_set(&run->exec->err, BASE_E_INVALID,
-                              "a transaction is about %zu partitions: at most %d may be",
+                              "transaction accesses too many partitions: %zu (limit %d)",
                               what->partition_count, BASE_TRANSACTION_PARTITIONS_MAX);
 }
 
@@ -153,7 +153,8 @@ static int begin(struct cqli_transaction_run *run)
     if (!run->values || !run->first_reads || !run->has_row)
         return out_of_memory(run);
     if (!exec->ports->ops->transact)
-        return base_err_set(&exec->err, BASE_E_INVALID, "there are no transactions here");
+        return base_err_set(&exec->err, BASE_E_INVALID,
+                            "transactions are not supported in this context");
     if (exec->value_count)
         memcpy(run->values, exec->values, exec->value_count * sizeof *run->values);
     for (size_t i = exec->value_count; i < said->value_count; i++)

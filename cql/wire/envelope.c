@@ -132,9 +132,9 @@ static int decompress_body(struct cql_wire_in *in, struct cql_message *message,
     struct base_slice body = message->body;
     if (in->compression == CQL_WIRE_PLAIN)
         return base_err_set(err, BASE_E_INVALID,
-                            "Message has a compressed body, but no compression was agreed on");
+                            "Message has a compressed body, but no compression was negotiated");
     if (!plain_length(in->compression, &body, &len))
-        return base_err_set(err, BASE_E_INVALID, "Compressed body is cut off");
+        return base_err_set(err, BASE_E_INVALID, "Compressed body is truncated");
     if (len > in->frame_size_max)
         return base_err_set(err, BASE_E_LIMIT,
                             "Request is too big: length %llu exceeds maximum allowed length %u",
@@ -146,7 +146,7 @@ static int decompress_body(struct cql_wire_in *in, struct cql_message *message,
         return base_err_set(err, rc, "decompress: %s", base_err_words(rc));
     if (base_decompress(in->compression == CQL_WIRE_LZ4 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_SNAPPY,
                         body, in->plain.data, len) != BASE_OK)
-        return base_err_set(err, BASE_E_INVALID, "Compressed body is damaged");
+        return base_err_set(err, BASE_E_INVALID, "Compressed body is corrupt");
     in->plain.len = len;
     message->body = base_buf_view(&in->plain);
     return BASE_OK;
@@ -227,7 +227,8 @@ static enum cql_wire_step next_inside(struct cql_wire_in *in, struct base_slice 
     if (rc != BASE_OK && classify_error(in, rc, len) == CQL_WIRE_BAD)
         return CQL_WIRE_BAD;
     if (payload.len < CQL_WIRE_HEADER_LEN || payload.len - CQL_WIRE_HEADER_LEN < len) {
-        base_err_set(err, BASE_E_INVALID, "A self-contained segment ends inside of a message");
+        base_err_set(err, BASE_E_INVALID,
+                     "A self-contained segment ends in the middle of a message");
         return CQL_WIRE_BAD;
     }
     message->flags &= (uint8_t)~CQL_FLAG_COMPRESSED;
@@ -286,7 +287,7 @@ static int assemble(struct cql_wire_in *in, const struct segment *s, struct base
     if (!s->plain_len && len)
         memcpy(to, s->payload.data, len);
     else if (s->plain_len && base_decompress(BASE_COMPRESS_LZ4, s->payload, to, len) != BASE_OK)
-        return base_err_set(err, BASE_E_INVALID, "Compressed segment is damaged");
+        return base_err_set(err, BASE_E_INVALID, "Compressed segment is corrupt");
     in->assembly.len += len;
     return BASE_OK;
 }
@@ -297,8 +298,9 @@ static enum cql_wire_step skip_segment(struct cql_wire_in *in, const struct segm
 {
     size_t len = s->plain_len ? s->plain_len : s->payload.len;
     if (len > in->discard) {
-        base_err_set(err, BASE_E_INVALID,
-                     "A message of several segments is followed by something else in its last one");
+        base_err_set(
+            err, BASE_E_INVALID,
+            "Unexpected data after the end of a multi-segment message in its last segment");
         return CQL_WIRE_BAD;
     }
     in->discard -= len;
@@ -336,8 +338,9 @@ static enum cql_wire_step next_piece(struct cql_wire_in *in, const struct segmen
     if (in->assembly.len < total)
         return CQL_WIRE_MORE;
     if (in->assembly.len > total) {
-        base_err_set(err, BASE_E_INVALID,
-                     "A message of several segments is followed by something else in its last one");
+        base_err_set(
+            err, BASE_E_INVALID,
+            "Unexpected data after the end of a multi-segment message in its last segment");
         return CQL_WIRE_BAD;
     }
     in->partial = false;
@@ -353,8 +356,9 @@ static int open_segment(struct cql_wire_in *in, const struct segment *s, size_t 
                         struct base_err *err)
 {
     if (in->partial)
-        return base_err_set(err, BASE_E_INVALID,
-                            "A self-contained segment comes between the segments of a message");
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "Unexpected self-contained segment in the middle of a multi-segment message");
     if (!s->plain_len && s->payload.len) {
         in->segment_left = s->payload.len;
         *used += s->header_len;

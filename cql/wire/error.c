@@ -316,5 +316,5 @@ int cql_get_error(struct base_arena *arena, uint8_t version, struct base_slice b
         get_details(&r, arena, version, out))
         return BASE_OK;
     memset(out, 0, sizeof *out);
-    return base_err_set(err, BASE_E_INVALID, "An ERROR is cut off or damaged");
+    return base_err_set(err, BASE_E_INVALID, "Truncated or malformed ERROR message");
 }

@@ -126,7 +126,8 @@ int cql_put_batch(struct base_buf *buf, uint8_t version, const struct cql_batch_
 
 static int cut_off(struct base_err *err, const char *what)
 {
-    return base_err_set(err, BASE_E_INVALID, "%s is cut off or damaged", what);
+    return base_err_set(err, BASE_E_INVALID, "%s could not be decoded: truncated or malformed",
+                        what);
 }
 
 static int get_values(struct base_reader *r, struct base_arena *arena, uint8_t version, bool named,

@@ -152,7 +152,7 @@ int cql_metadata_id(const struct cql_column_spec *columns, size_t count,
 
 static int cut_off(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID, "A RESULT is cut off or damaged");
+    return base_err_set(err, BASE_E_INVALID, "Truncated or malformed RESULT message");
 }
 
 static int get_columns(struct base_reader *r, struct base_arena *arena, int32_t flags, size_t count,
@@ -370,5 +370,5 @@ int cql_get_event(struct base_slice body, struct cql_event *out, struct base_err
     if (ok)
         return BASE_OK;
     memset(out, 0, sizeof *out);
-    return base_err_set(err, BASE_E_INVALID, "An EVENT is cut off or damaged");
+    return base_err_set(err, BASE_E_INVALID, "Truncated or malformed EVENT message");
 }

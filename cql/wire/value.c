@@ -339,7 +339,7 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
     if (!ok) {
         *out = (struct cql_prefix){0};
         return base_err_set(err, BASE_E_INVALID,
-                            "Tracing id, warnings or custom payload are cut off");
+                            "Truncated tracing id, warnings or custom payload");
     }
     message->body = base_slice(r.p, base_reader_left(&r));
     return BASE_OK;
@@ -385,7 +385,7 @@ int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct base_t
 
 static int bad_type(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID, "A type's description is cut off or damaged");
+    return base_err_set(err, BASE_E_INVALID, "Truncated or malformed type description");
 }
 
 static int get_type(struct base_reader *r, struct base_arena *arena, unsigned depth,
@@ -445,7 +445,7 @@ static int get_type(struct base_reader *r, struct base_arena *arena, unsigned de
     uint16_t code;
     struct base_slice text;
     if (depth > BASE_TYPE_DEPTH_MAX)
-        return base_err_set(err, BASE_E_INVALID, "A type is nested more than %d deep",
+        return base_err_set(err, BASE_E_INVALID, "Types cannot be nested more than %d levels deep",
                             BASE_TYPE_DEPTH_MAX);
     if (!cql_wire_get_short(r, &code))
         return bad_type(err);

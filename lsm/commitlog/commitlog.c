@@ -105,7 +105,7 @@ void lsmi_log_stop(struct lsmi_log *log, const struct base_err *cause)
 
 static int refuse_stopped(struct lsmi_log *log, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_STOPPED, "writing has stopped: %s; fix the disk and restart",
+    return base_err_set(err, BASE_E_STOPPED, "writes are stopped: %s; fix the disk and restart",
                         log->cause.text);
 }
 
@@ -167,7 +167,7 @@ static int segment_create(struct lsmi_log *log, uint64_t id, uint64_t size,
     if (rc != BASE_OK) {
         segment_free(segment);
         (void)!base_fs_remove(log->fs, path, NULL); /* best effort; replay also removes it */
-        return base_err_wrap(err, rc, "commit log: new segment");
+        return base_err_wrap(err, rc, "commit log: create segment");
     }
     *out = segment;
     return BASE_OK;
@@ -203,9 +203,10 @@ static int buf_reserve(struct lsmi_log *log, uint64_t payload_len, struct base_e
 {
     base_buf_reset(&log->buf);
     int rc = base_buf_reserve(&log->buf, lsmi_record_size(payload_len) + 2 * LSMI_LOG_BLOCK);
-    return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "commit log: a group of %llu bytes: %s",
-                                        (unsigned long long)payload_len, base_err_words(rc));
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(err, rc, "commit log: buffer a write group of %llu bytes: %s",
+                              (unsigned long long)payload_len, base_err_words(rc));
 }
 
 /* Writes a record at the write offset of the newest segment. The payload must already be in the
@@ -285,7 +286,7 @@ static int segment_ensure(struct lsmi_log *log, uint64_t size, struct base_err *
     bool open = log->newest && log->newest->file;
     uint64_t want = LSMI_SEGMENT_START + size + LSMI_RECORD_HEADER;
     if (want > UINT32_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "commit log: a group of %llu bytes is too large",
+        return base_err_set(err, BASE_E_LIMIT, "commit log: write group of %llu bytes is too large",
                             (unsigned long long)size);
     uint64_t usual = next_size(log);
     want = want < usual ? usual : (want + 4095) & ~(uint64_t)4095;

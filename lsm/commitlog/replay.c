@@ -42,9 +42,9 @@ static int segment_open(struct replay *r, struct lsmi_segment *segment, struct b
     segment->size = r->file.size;
     rc = lsmi_segment_decode_header(bytes, segment->id, &segment->seed);
     if (rc == BASE_E_CORRUPT)
-        return base_err_set(err, rc, "replay %s: damaged header at offset 0", path);
+        return base_err_set(err, rc, "replay %s: corrupt header at offset 0", path);
     if (rc == BASE_E_VERSION)
-        return base_err_set(err, rc, "replay %s: a version that this program does not know", path);
+        return base_err_set(err, rc, "replay %s: unsupported format version", path);
     return rc;
 }
 
@@ -148,7 +148,7 @@ static int check_ids(struct lsmi_log *log, struct base_err *err)
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(log, expected, path);
         return base_err_set(err, BASE_E_CORRUPT,
-                            "commit log: %s is missing, though newer segments are there", path);
+                            "commit log: %s is missing, but newer segments exist", path);
     }
     return BASE_OK;
 }
@@ -198,11 +198,10 @@ static int verify_all(struct replay *r, struct base_err *err)
     if (r->torn && r->synced_max > r->end && !(r->log->read_only && has_tail_grown(r))) {
         char path[LSMI_LOG_PATH_MAX];
         lsmi_segment_path(r->log, r->end_segment->id, path);
-        return base_err_set(
-            err, BASE_E_CORRUPT,
-            "replay %s: damaged record at offset %u, which had been synced; restore the "
-            "file, or rebuild this node from its replicas",
-            path, (unsigned)r->end);
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "replay %s: corrupt record at offset %u, which had been synced; "
+                            "restore the file, or rebuild this node from its replicas",
+                            path, (unsigned)r->end);
     }
     return check_known_end(r, err);
 }
@@ -226,8 +225,8 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
                                     left < LSMI_RECORD_WINDOW ? (size_t)left : LSMI_RECORD_WINDOW,
                                     &bytes, err);
         if (rc == BASE_OK && bytes.len == 0)
-            rc = base_err_set(err, BASE_E_CORRUPT, "%s: became shorter at offset %llu", path,
-                              (unsigned long long)offset);
+            rc = base_err_set(err, BASE_E_CORRUPT, "%s: unexpected end of file at offset %llu",
+                              path, (unsigned long long)offset);
         if (rc == BASE_OK)
             rc = base_file_write(file, offset, bytes.data, bytes.len, err);
         offset += bytes.len;
@@ -381,7 +380,8 @@ int lsmi_log_catch_up(struct lsmi_log *log, const struct lsmi_log_sink *sink, st
         r.sink = sink;
         rc = walk_tail(&r, &applied_upto, err);
         if (rc == BASE_OK && applied_upto != r.end)
-            rc = base_err_set(err, BASE_E_STALE, "commit log: a segment changed while it was read");
+            rc = base_err_set(err, BASE_E_STALE,
+                              "commit log: a segment changed while it was being read");
     }
     if (rc == BASE_OK)
         log->low = r.end;
@@ -413,9 +413,9 @@ int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink, stru
     base_buf_init(&r.cancelled, SIZE_MAX / 2);
     int rc = verify_all(&r, err);
     if (rc == BASE_OK && (rc = make_durable(&r, err)) != BASE_OK)
-        base_err_wrap(err, rc, "replay: make durable");
+        base_err_wrap(err, rc, "replay: sync the commit log");
     if (rc == BASE_OK && r.torn && (rc = cut_tail(&r, err)) != BASE_OK)
-        base_err_wrap(err, rc, "replay: cut the torn tail");
+        base_err_wrap(err, rc, "replay: truncate the torn tail");
     if (rc == BASE_OK)
         rc = apply_all(&r, sink, err);
     lsmi_record_file_fini(&r.file);

@@ -61,8 +61,8 @@ int lsmi_fail_unsupported_feature(struct base_slice names, struct base_err *err)
         text[i] = names.data[i] >= ' ' && names.data[i] < 0x7f ? (char)names.data[i] : '?';
     text[len] = 0;
     return base_err_set(err, BASE_E_VERSION,
-                        "written by a later version of Ringlet: it needs %s; upgrade this node",
-                        len ? text : "something without a name");
+                        "written by a later version of Ringlet and requires %s; upgrade this node",
+                        len ? text : "an unnamed feature");
 }
 
 int lsmi_record_check(const struct lsm_record *record, struct base_err *err)

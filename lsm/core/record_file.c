@@ -40,8 +40,8 @@ int lsmi_record_file_bytes(struct lsmi_record_file *f, uint64_t offset, size_t w
         if (cap > f->cap) {
             uint8_t *larger = realloc(f->data, cap);
             if (!larger)
-                return base_err_set(err, BASE_E_NOMEM, "read records: out of memory for %zu bytes",
-                                    cap);
+                return base_err_set(err, BASE_E_NOMEM,
+                                    "read records: out of memory allocating %zu bytes", cap);
             f->data = larger;
             f->cap = cap;
         }

@@ -250,7 +250,8 @@ static int flush_runs(struct lsmi_index_build *b, struct base_err *err)
         if (part->count == 0)
             continue;
         if (part->run_count == RUNS_MAX)
-            return base_err_set(err, BASE_E_LIMIT, "index build: more than %d runs", RUNS_MAX);
+            return base_err_set(err, BASE_E_LIMIT, "index build: too many sorted runs (limit %d)",
+                                RUNS_MAX);
         char path[PATH_MAX_];
         run_path(b, part, part->run_count, path);
         rc = write_part(b, part, path, err);

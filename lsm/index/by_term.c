@@ -283,8 +283,8 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
         if (again)
             continue;
         if (!lsm_index_get_row_key(base_buf_view(&c->last), out))
-            return base_err_set(err, BASE_E_CORRUPT,
-                                "read by index: a damaged row key of %zu bytes", c->last.len);
+            return base_err_set(err, BASE_E_CORRUPT, "read by index: corrupt row key (%zu bytes)",
+                                c->last.len);
         return BASE_OK;
     }
 }

@@ -66,10 +66,10 @@ static int open_one(struct base_fs *fs, const char *path, struct base_log *log,
     }
     if (rc == BASE_OK && !belongs_to(component, sst, index_id)) {
         lsmi_sst_release(component);
-        rc = base_err_set(err, BASE_E_CORRUPT, "%s is another SSTable's or index's", path);
+        rc = base_err_set(err, BASE_E_CORRUPT, "%s belongs to another SSTable or index", path);
     }
     if (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION) {
-        base_logf(log, BASE_LOG_ERROR, "an index file is damaged and will be rebuilt: %s",
+        base_logf(log, BASE_LOG_ERROR, "an index file is corrupt and will be rebuilt: %s",
                   err ? base_err_text(err) : path);
         base_err_clear(err);
         rc = base_fs_remove(fs, path, err);
@@ -161,7 +161,7 @@ int lsmi_component_attach(struct lsm_sstable *sst, uint32_t index_id, struct lsm
     if (larger)
         return rc;
     lsmi_sst_release(file);
-    return there ? BASE_OK : base_err_no_memory(err, "an index");
+    return there ? BASE_OK : base_err_no_memory(err, "attach an index file");
 }
 
 void lsmi_components_prune(struct lsm_sstable *sst, const struct base_indexer *indexer)

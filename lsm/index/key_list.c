@@ -21,7 +21,8 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
         if (!base_get_bytes(&n->list, &out->pkey) || !base_get_bytes(&n->list, &out->ckey) ||
             out->pkey.len < 10)
             return base_err_set(err, BASE_E_CORRUPT,
-                                "read by row keys: a damaged list of %zu bytes", cmd->row_keys.len);
+                                "read by row keys: malformed key list (%zu bytes)",
+                                cmd->row_keys.len);
         out->token = base_token_get(out->pkey.data);
         if (cmd->pkey.len || (out->token > cmd->token_after && out->token <= cmd->token_upto))
             return BASE_OK;

@@ -43,7 +43,7 @@ static int terms_failed(const struct lsmi_index_scan *s, int rc, struct base_err
 {
     if (rc == BASE_OK)
         return rc;
-    return base_err_set(err, rc, "read by index: looking through %s: %s",
+    return base_err_set(err, rc, "read by index: scan %s: %s",
                         s->config.sst ? "an SSTable" : "a memtable", base_err_words(rc));
 }
 

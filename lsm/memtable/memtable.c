@@ -252,7 +252,8 @@ struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_s
 
 static int reject_key(const struct base_mutation *m, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_CORRUPT, "mutation: a partition key of %zu bytes", m->pkey.len);
+    return base_err_set(err, BASE_E_CORRUPT, "mutation: invalid partition key length of %zu bytes",
+                        m->pkey.len);
 }
 
 int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct base_mutation *m,

@@ -48,7 +48,7 @@ int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation, s
     struct base_reader in = base_reader(mutation);
     struct base_mutation m;
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
-        return base_err_set(err, BASE_E_CORRUPT, "overlay: not one whole mutation");
+        return base_err_set(err, BASE_E_CORRUPT, "overlay: expected exactly one complete mutation");
     struct lsmi_memtable *memtable = get_memtable(overlay, m.table_id);
     if (!memtable)
         return base_err_no_memory(err, "overlay");

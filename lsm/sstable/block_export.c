@@ -43,7 +43,7 @@ static int seek(struct lsmi_sst_cursor *c, const struct lsmi_run_position *place
     struct base_slice key =
         place->key->len ? base_buf_view(place->key) : base_slice(token, sizeof token);
     int rc = lsmi_cursor_target(c, key, (struct base_slice){0}, false);
-    return rc == BASE_OK ? lsmi_cursor_seek(c, err) : base_err_no_memory(err, "an export");
+    return rc == BASE_OK ? lsmi_cursor_seek(c, err) : base_err_no_memory(err, "export");
 }
 
 /* Collects blocks into `run`, starting at the cursor, until the run is full, the file ends or a
@@ -73,7 +73,7 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_tokens *sp
             if (run->count && run->len + len > size_max)
                 break;
             if (base_buf_put_varint(&run->lens, len) != BASE_OK)
-                return base_err_no_memory(err, "an export");
+                return base_err_no_memory(err, "export");
             run->offset = run->count ? run->offset : offset;
             run->len += len;
             run->count++;
@@ -158,7 +158,7 @@ static int read_run(struct lsmi_sst_cursor *c, uint64_t file, const struct lsm_t
         place->upto = run.offset + run.len;
     }
     if (rc == BASE_OK && why == FULL && put_first_key(c, place->key) != BASE_OK)
-        rc = base_err_no_memory(err, "an export");
+        rc = base_err_no_memory(err, "export");
     if (why != FULL)
         place->span = why == SPAN_ENDS ? place->span + 1 : count;
     base_buf_fini(&run.lens);
@@ -184,7 +184,7 @@ int lsmi_runs_read(struct lsm_sstable *sst, uint64_t file, const struct lsm_toke
             continue;
         }
         if (!c && lsmi_cursor_new(&c) != BASE_OK)
-            return base_err_no_memory(err, "an export");
+            return base_err_no_memory(err, "export");
         if (!c->sst)
             lsmi_cursor_attach(c, sst, false);
         rc = read_run(c, file, tokens, count, size_max - out->len, place, out, err);

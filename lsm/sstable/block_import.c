@@ -30,7 +30,7 @@ void lsmi_runs_in_fini(struct lsmi_runs_in *in)
 static int fail_corrupt(const struct lsmi_run *run, uint64_t offset, const char *what,
                         struct base_err *err)
 {
-    return base_err_set(err, BASE_E_CORRUPT, "a peer's sstable %llu: data block at offset %llu: %s",
+    return base_err_set(err, BASE_E_CORRUPT, "streamed sstable %llu: data block at offset %llu: %s",
                         (unsigned long long)run->file, (unsigned long long)offset, what);
 }
 
@@ -40,13 +40,14 @@ int lsmi_run_get(struct base_reader *piece, struct lsmi_run *out, struct base_er
     *out = (struct lsmi_run){0};
     if (base_get_varint(piece, &out->file) && base_get_varint(piece, &version) &&
         version != LSMI_SST_VERSION)
-        return base_err_set(err, BASE_E_VERSION,
-                            "a peer's sstables are of format %llu, ours of format %d",
-                            (unsigned long long)version, LSMI_SST_VERSION);
+        return base_err_set(
+            err, BASE_E_VERSION,
+            "streamed SSTables have format version %llu, but this node uses version %d",
+            (unsigned long long)version, LSMI_SST_VERSION);
     if (!base_get_u64le(piece, &out->salt) || !base_get_varint(piece, &out->offset) ||
         !base_get_varint(piece, &out->count) || !base_get_bytes(piece, &out->lens) ||
         !base_get_bytes(piece, &out->frames))
-        return base_err_set(err, BASE_E_CORRUPT, "a peer's data blocks cannot be read");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed data blocks received from peer");
     return BASE_OK;
 }
 
@@ -99,7 +100,7 @@ static int import_rows(struct lsmi_runs_in *in, const struct lsmi_block *b,
             if ((rc = lsmi_block_pkey(b, i, &in->pkey)) != BASE_OK)
                 break;
             if (in->pkey.len < 8)
-                return base_err_set(err, BASE_E_CORRUPT, "a peer's partition has no token");
+                return base_err_set(err, BASE_E_CORRUPT, "streamed partition has no token");
             in->skips = !is_wanted(in, base_token_get(in->pkey.data));
             struct base_partition p = {base_buf_view(&in->pkey), head.deletion, head.static_row};
             if (!in->skips && (rc = lsmi_sst_writer_partition(writer, &p, err)) != BASE_OK)
@@ -116,7 +117,7 @@ static int import_rows(struct lsmi_runs_in *in, const struct lsmi_block *b,
                 return rc;
         }
     }
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "an import");
+    return rc == BASE_OK ? rc : base_err_no_memory(err, "import");
 }
 
 /* Handles a block that begins inside a partition. A run may do so only if the partition is outside
@@ -149,18 +150,18 @@ static int import_block(struct lsmi_runs_in *in, const struct lsmi_block *b,
     bool whole;
     int rc = continue_partition(in, b);
     if (rc == BASE_E_CORRUPT)
-        return base_err_set(err, rc, "a peer's partition begins in its middle");
+        return base_err_set(err, rc, "the start of a streamed partition is missing");
     if (rc == BASE_OK)
         rc = check_all_wanted(in, b, &whole);
     if (rc != BASE_OK)
-        return base_err_no_memory(err, "an import");
+        return base_err_no_memory(err, "import");
     lsmi_block_get_partition(b, 0, &head);
     if (!whole || head.static_elsewhere)
         return import_rows(in, b, writer, err);
     in->skips = false;
     rc = lsmi_block_pkey(b, b->keys.count - 1, &in->pkey);
     return rc == BASE_OK ? lsmi_sst_writer_block(writer, b, frame, err)
-                         : base_err_no_memory(err, "an import");
+                         : base_err_no_memory(err, "import");
 }
 
 int lsmi_run_import(struct lsmi_runs_in *in, const struct lsmi_run *run,
@@ -173,12 +174,12 @@ int lsmi_run_import(struct lsmi_runs_in *in, const struct lsmi_run *run,
         struct lsmi_frame frame;
         if (!base_get_varint(&lens, &len) || len > UINT32_MAX ||
             !base_get_raw(&frames, len, &bytes))
-            return fail_corrupt(run, offset, "it is cut short", err);
+            return fail_corrupt(run, offset, "truncated block", err);
         struct lsmi_block *b = NULL;
         const char *wrong = lsmi_frame_open(bytes, run->salt, offset, &frame);
         int rc = wrong ? BASE_E_CORRUPT : lsmi_frame_block(&frame, 0, &in->spare, &b, &wrong);
         if (rc == BASE_E_NOMEM)
-            return base_err_no_memory(err, "an import");
+            return base_err_no_memory(err, "import");
         if (rc != BASE_OK)
             return fail_corrupt(run, offset, wrong, err);
         in->spare = b; /* reused for the next block */
@@ -188,6 +189,6 @@ int lsmi_run_import(struct lsmi_runs_in *in, const struct lsmi_run *run,
         offset += len;
     }
     return base_reader_left(&lens) || base_reader_left(&frames)
-               ? fail_corrupt(run, run->offset, "more follows than was announced", err)
+               ? fail_corrupt(run, run->offset, "unexpected data after the last block", err)
                : BASE_OK;
 }

@@ -106,7 +106,7 @@ static int fill_window(struct lsmi_sst_cursor *c, const char *section, uint64_t 
         size_t cap = len < 8192 ? 8192 : len;
         uint8_t *window = malloc(cap);
         if (!window)
-            return base_err_set(err, BASE_E_NOMEM, "sstable %s: no memory to read %zu bytes",
+            return base_err_set(err, BASE_E_NOMEM, "sstable %s: out of memory reading %zu bytes",
                                 c->sst->path, len);
         free(c->window);
         c->window = window;
@@ -170,7 +170,8 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
             return BASE_OK;
         lsmi_block_unpin(*out);
         *out = NULL;
-        return lsmi_sst_corrupt(c->sst, "index", offset, "leads to a block of another level", err);
+        return lsmi_sst_corrupt(c->sst, "index", offset,
+                                "entry points to a block at the wrong level", err);
     }
     int rc = BASE_OK;
     if (!in_window(c, offset, len)) {
@@ -198,7 +199,7 @@ int lsmi_cursor_fetch_other(struct lsmi_sst_cursor *c, uint32_t level, uint64_t 
     *out = NULL;
     if (len > end || offset > end - len)
         return lsmi_sst_corrupt(c->sst, level ? "index block" : "data block", offset,
-                                "out of its section", err);
+                                "block is outside its section", err);
     return fetch_block(c, level, offset, len, 0, out, err);
 }
 

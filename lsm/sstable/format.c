@@ -38,7 +38,7 @@ const char *lsmi_frame_open(struct base_slice bytes, uint64_t salt, uint64_t off
 {
     *out = (struct lsmi_frame){0};
     if (bytes.len <= LSMI_FRAME_TRAILER)
-        return "too short";
+        return "truncated frame";
     const uint8_t *trailer = bytes.data + bytes.len - LSMI_FRAME_TRAILER;
     if (base_checksum_seeded(bytes.data, bytes.len - 8, salt + offset) !=
         base_get_le64(trailer + 5))
@@ -46,7 +46,7 @@ const char *lsmi_frame_open(struct base_slice bytes, uint64_t salt, uint64_t off
     *out = (struct lsmi_frame){
         {bytes.data, bytes.len - LSMI_FRAME_TRAILER}, trailer[0], base_get_le32(trailer + 1)};
     if (out->compressor == BASE_COMPRESS_NONE && out->size != out->payload.len)
-        return "lengths disagree";
+        return "length mismatch";
     return NULL;
 }
 
@@ -58,7 +58,7 @@ const char *lsmi_frame_unpack(const struct lsmi_frame *frame, uint8_t *out)
     }
     int rc =
         base_decompress((enum base_compressor)frame->compressor, frame->payload, out, frame->size);
-    return rc == BASE_OK ? NULL : "does not decompress";
+    return rc == BASE_OK ? NULL : "decompression failed";
 }
 
 /* Footer. */
@@ -109,11 +109,11 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
     const uint8_t *end = tail.data + tail.len;
     if (tail.len < LSMI_FOOTER_LEN || memcmp(end - sizeof magic, magic, sizeof magic) != 0)
         return base_err_set(
-            err, BASE_E_CORRUPT, "footer at offset %llu: not an SSTable, or cut short",
+            err, BASE_E_CORRUPT, "footer at offset %llu: not an SSTable, or truncated",
             (unsigned long long)(file_size < LSMI_FOOTER_LEN ? 0 : file_size - LSMI_FOOTER_LEN));
     uint32_t version = base_get_le32(end - 16), len = base_get_le32(end - 12);
     if (len < FOOTER_CHECKSUM_FROM_END || len > LSMI_FOOTER_LEN_MAX || len > tail.len)
-        return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: impossible length %u",
+        return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid length %u",
                             (unsigned long long)(file_size - LSMI_FOOTER_TAIL), len);
     const uint8_t *p = end - len;
     uint64_t offset = file_size - len;
@@ -122,13 +122,13 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
                             (unsigned long long)offset);
     if (version < LSMI_SST_VERSION)
         return base_err_set(err, BASE_E_VERSION,
-                            "format version %u, from before Ringlet's first release: this program "
-                            "reads %d; reload the data, or read it with the version that wrote it",
+                            "format version %u predates Ringlet's first release (supported: %d); "
+                            "reload the data, or read it with the version that wrote it",
                             version, LSMI_SST_VERSION);
     if (version > LSMI_SST_VERSION)
         return base_err_set(err, BASE_E_VERSION,
-                            "format version %u, written by a later version of Ringlet: this "
-                            "program reads %d; upgrade this node",
+                            "format version %u was written by a later version of Ringlet "
+                            "(supported: %d); upgrade this node",
                             version, LSMI_SST_VERSION);
     struct lsmi_footer f = {
         .salt = base_get_le64(p),
@@ -143,8 +143,7 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
     };
     if (len != LSMI_FOOTER_LEN || base_get_le32(p + 68) != 0 ||
         !has_contiguous_sections(&f, offset))
-        return base_err_set(err, BASE_E_CORRUPT,
-                            "footer at offset %llu: impossible section directory",
+        return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid section directory",
                             (unsigned long long)offset);
     *out = f;
     return BASE_OK;

@@ -47,7 +47,7 @@ int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset,
         return base_err_wrap(err, rc, "sstable %s: %s at offset %llu", sst->path, section,
                              (unsigned long long)offset);
     return got == len ? BASE_OK
-                      : lsmi_sst_corrupt(sst, section, offset, "the file is cut short", err);
+                      : lsmi_sst_corrupt(sst, section, offset, "unexpected end of file", err);
 }
 
 static const char *section_of_level(uint32_t level)
@@ -60,7 +60,7 @@ static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare
                        struct lsmi_block **out, const char **wrong)
 {
     _Static_assert((int)LSMI_FRAME_TRAILER >= (int)LSMI_READ_SLACK,
-                   "it may be read past the payload");
+                   "the frame trailer must cover reads past the end of the payload");
     uint8_t small[SCRATCH_SIZE], *scratch = small;
     if (frame->compressor == BASE_COMPRESS_NONE)
         return lsmi_block_unpack(frame->payload, spare, out);
@@ -102,7 +102,7 @@ int lsmi_frame_block(const struct lsmi_frame *frame, uint32_t level, struct lsmi
     int rc = level ? unpack_index(frame, level, spare, out, wrong)
                    : unpack_data(frame, spare, out, wrong);
     if (rc == BASE_E_CORRUPT && !*wrong)
-        *wrong = "not a well-formed block";
+        *wrong = "malformed block";
     return rc;
 }
 
@@ -123,13 +123,13 @@ int lsmi_sst_block_from(struct lsm_sstable *sst, uint32_t level, uint64_t offset
         return lsmi_sst_corrupt(sst, section, offset, wrong, err);
     /* Children must precede their index block in the file, so every descent terminates. */
     if (level && b->keys.count == 0 && offset != sst->footer.root_offset)
-        wrong = "an empty index block";
+        wrong = "empty index block";
     if (level && b->keys.count) {
         uint64_t last;
         uint32_t len;
         lsmi_index_child(b, b->keys.count - 1, &last, &len);
         if (b->child_base > offset || last + len > (level == 1 ? sst->footer.index_offset : offset))
-            wrong = "children out of place";
+            wrong = "invalid child block offsets";
     }
     if (wrong) {
         lsmi_block_unpin(b);
@@ -203,7 +203,7 @@ static int read_metadata(struct lsm_sstable *sst, struct base_err *err)
         return rc;
     struct lsmi_metadata m;
     if (!lsmi_metadata_decode(base_slice(sst->metadata_bytes, len), &m))
-        return lsmi_sst_corrupt(sst, "metadata", f->metadata_offset, "not well-formed", err);
+        return lsmi_sst_corrupt(sst, "metadata", f->metadata_offset, "malformed section", err);
     if (m.needs.len)
         return base_err_wrap(err, lsmi_fail_unsupported_feature(m.needs, err), "sstable %s",
                              sst->path);
@@ -221,7 +221,7 @@ static int read_root(struct lsm_sstable *sst, struct base_err *err)
 {
     const struct lsmi_footer *f = &sst->footer;
     if (f->root_len > INT32_MAX)
-        return lsmi_sst_corrupt(sst, "index root", f->root_offset, "impossible length", err);
+        return lsmi_sst_corrupt(sst, "index root", f->root_offset, "invalid length", err);
     uint8_t *bytes = malloc(f->root_len);
     if (!bytes)
         return base_err_set(err, BASE_E_NOMEM, "sstable %s: index root: out of memory", sst->path);
@@ -231,8 +231,8 @@ static int read_root(struct lsm_sstable *sst, struct base_err *err)
                                  NULL, &sst->root, err);
     free(bytes);
     if (!rc && sst->metadata_bytes && (sst->root->keys.count == 0) != (sst->info.block_count == 0))
-        rc =
-            lsmi_sst_corrupt(sst, "index root", f->root_offset, "disagrees with the metadata", err);
+        rc = lsmi_sst_corrupt(sst, "index root", f->root_offset, "inconsistent with the metadata",
+                              err);
     return rc;
 }
 
@@ -412,7 +412,7 @@ int lsmi_sst_read_filter(struct lsm_sstable *sst, struct lsmi_filter **out, stru
         rc = lsmi_sst_read_section(sst, "filter", f->filter_offset, f->filter_len, &filter->bytes,
                                    &len, err);
     if (!rc && f->filter_len && !lsmi_bloom_view(base_slice(filter->bytes, len), &filter->bloom))
-        rc = lsmi_sst_corrupt(sst, "filter", f->filter_offset, "not well-formed", err);
+        rc = lsmi_sst_corrupt(sst, "filter", f->filter_offset, "malformed section", err);
     if (rc)
         lsmi_filter_free(filter);
     else

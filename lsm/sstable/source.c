@@ -31,8 +31,8 @@ static int record_failure(struct lsmi_sst_cursor *c, int rc)
 
 static int failed_before(const struct lsmi_sst_cursor *c, struct base_err *err)
 {
-    return base_err_set(err, c->failed, "sstable %s: the source ended with an error before",
-                        c->sst->path);
+    return base_err_set(err, c->failed,
+                        "sstable %s: cannot continue reading after an earlier error", c->sst->path);
 }
 
 static int out_of_memory(const struct lsmi_sst_cursor *c, int rc, struct base_err *err)
@@ -79,14 +79,14 @@ static int move_within(struct lsmi_sst_cursor *c, int direction, struct base_err
     if (rc)
         return rc;
     if (!moved)
-        return fail_corrupt(c, "the partition goes on, but there is no further block", err);
+        return fail_corrupt(c, "missing continuation block for partition", err);
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal || (direction > 0 && at != 0))
-        return fail_corrupt(c, "the partition does not go on where it should", err);
+        return fail_corrupt(c, "partition does not continue in the adjacent block", err);
     if ((rc = enter_part(c, at, err)))
         return rc;
     if (direction > 0 ? !continues_from_previous_block(c) : !continues_in_next_block(c))
-        return fail_corrupt(c, "the partition's parts do not fit each other", err);
+        return fail_corrupt(c, "inconsistent partition continuation flags", err);
     return BASE_OK;
 }
 
@@ -103,7 +103,8 @@ static int seek_within(struct lsmi_sst_cursor *c, struct base_slice ckey, bool p
         return rc;
     uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
     if (!equal)
-        return fail_corrupt(c, "the index leads to a block without the partition", err);
+        return fail_corrupt(c, "the index points to a block that does not contain the partition",
+                            err);
     return enter_part(c, at, err);
 }
 
@@ -281,7 +282,7 @@ static int leave_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
     if (!*emitted)
         return BASE_OK;
     if (far.len == 0)
-        return fail_corrupt(c, "a range deletion without an end", err);
+        return fail_corrupt(c, "unterminated range tombstone", err);
     return reversed ? bound_marker(c, far, true, BASE_DELETION_NONE, open, out, err)
                     : bound_marker(c, far, false, open, BASE_DELETION_NONE, out, err);
 }
@@ -363,7 +364,7 @@ static int static_row_of(struct lsmi_sst_cursor *c, struct base_slice *out, stru
         lsmi_block_get_partition(c->static_block, at, &first);
         *out = first.static_row;
     }
-    return out->len ? BASE_OK : fail_corrupt(c, "the static row is not where it should be", err);
+    return out->len ? BASE_OK : fail_corrupt(c, "missing static row", err);
 }
 
 /* Starts reading the partition at `part`. c->pkey must already be set. */
@@ -469,7 +470,7 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
     if (part == c->data->keys.count) {
         bool moved = false;
         if (lsmi_block_continues(c->data))
-            return fail_corrupt(c, "the index leads past the end of a partition", err);
+            return fail_corrupt(c, "the index points past the end of a partition", err);
         if (range_continues(c) && (rc = lsmi_cursor_move(c, 1, &moved, err)))
             return rc;
         if (!moved) {
@@ -487,7 +488,7 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
     c->sought = false;
     rc = open_partition(c, part, out, err);
     if (!rc && continues_from_previous_block(c))
-        rc = fail_corrupt(c, "a partition without its beginning", err);
+        rc = fail_corrupt(c, "the start of a partition is missing", err);
     return rc;
 }
 

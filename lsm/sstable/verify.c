@@ -54,13 +54,14 @@ static int check_index_block(struct verify *v, uint32_t level, struct base_err *
     const struct lsmi_sst_step *step = &v->cursor->path[level - 1];
     const struct lsmi_block *b = step->block;
     if (v->index_seen[level - 1] && b->offset != v->index_end[level - 1])
-        return lsmi_sst_corrupt(v->sst, "index block", b->offset, "a gap before it", err);
+        return lsmi_sst_corrupt(v->sst, "index block", b->offset, "unexpected gap before the block",
+                                err);
     if (!v->index_seen[level - 1])
         v->index_begin[level - 1] = b->offset;
     v->index_seen[level - 1] = true;
     v->index_end[level - 1] = b->offset + b->frame_len;
     if (!lsmi_block_heads_padded(b))
-        return lsmi_sst_corrupt(v->sst, "index block", b->offset, "heads with more than their keys",
+        return lsmi_sst_corrupt(v->sst, "index block", b->offset, "invalid padding in key heads",
                                 err);
     for (uint32_t i = 0; i < b->keys.count; i++) {
         int rc = lsmi_block_pkey(b, i, &v->key);
@@ -73,7 +74,7 @@ static int check_index_block(struct verify *v, uint32_t level, struct base_err *
             const struct lsmi_sst_step *parent = &v->cursor->path[level];
             if (lsmi_index_compare(parent->block, parent->at, base_buf_view(&v->key)) != 0)
                 return lsmi_sst_corrupt(v->sst, "index block", b->offset,
-                                        "its first separator is not its parent's", err);
+                                        "first separator does not match the parent block", err);
         }
     }
     return BASE_OK;
@@ -86,12 +87,12 @@ static int check_index_extent(const struct verify *v, struct base_err *err)
     uint64_t at = f->index_offset;
     for (uint32_t level = 1; level <= f->levels; level++) {
         if (v->index_seen[level - 1] && v->index_begin[level - 1] != at)
-            return lsmi_sst_corrupt(v->sst, "index", at, "bytes that belong to no block", err);
+            return lsmi_sst_corrupt(v->sst, "index", at, "found bytes outside any block", err);
         at = v->index_seen[level - 1] ? v->index_end[level - 1] : at;
     }
     return v->data_end == f->index_offset ? BASE_OK
                                           : lsmi_sst_corrupt(v->sst, "data", v->data_end,
-                                                             "bytes that belong to no block", err);
+                                                             "found bytes outside any block", err);
 }
 
 /* Data. */
@@ -110,7 +111,7 @@ static int check_separator(struct verify *v, const struct lsmi_block_partition *
         if ((rc = lsmi_cursor_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey), false)))
             return no_memory(v, rc, err);
         if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) <= 0)
-            return fail_corrupt_block(v, "its separator is not after the block before", err);
+            return fail_corrupt_block(v, "separator does not sort after the previous block", err);
     }
     if (first->continued) {
         memcpy(c->ckey, first->ckey_prefix.data, first->ckey_prefix.len);
@@ -123,7 +124,7 @@ static int check_separator(struct verify *v, const struct lsmi_block_partition *
     if (rc)
         return no_memory(v, rc, err);
     if (lsmi_index_compare(leaf->block, leaf->at, base_buf_view(&c->target)) > 0)
-        return fail_corrupt_block(v, "its separator is after its first key", err);
+        return fail_corrupt_block(v, "separator sorts after the first key of the block", err);
     return BASE_OK;
 }
 
@@ -132,7 +133,7 @@ static int end_partition(struct verify *v, struct base_err *err)
     if (v->pkey.len == 0)
         return BASE_OK;
     if (!base_deletion_is_none(v->open))
-        return fail_corrupt_block(v, "a range deletion without an end", err);
+        return fail_corrupt_block(v, "unterminated range tombstone", err);
     lsmi_count_partition_end(&v->count);
     return BASE_OK;
 }
@@ -143,15 +144,16 @@ static int check_continued(struct verify *v, const struct lsmi_block_partition *
                            struct base_err *err)
 {
     if (!base_slice_equal(base_buf_view(&v->key), base_buf_view(&v->pkey)))
-        return fail_corrupt_block(v, "another partition goes on than began", err);
+        return fail_corrupt_block(v, "continued partition has a different key", err);
     if (!base_deletion_equal(head->deletion, v->deletion) ||
         !base_deletion_equal(head->open, v->open))
-        return fail_corrupt_block(v, "deletions repeated wrongly", err);
+        return fail_corrupt_block(v, "continued partition has different tombstones", err);
     if (head->static_elsewhere != (v->static_row.len > 0))
-        return fail_corrupt_block(v, "the static row is repeated wrongly", err);
+        return fail_corrupt_block(v, "continued partition has an inconsistent static row flag",
+                                  err);
     return head->row_end > head->row_begin
                ? BASE_OK
-               : fail_corrupt_block(v, "a partition goes on without a row", err);
+               : fail_corrupt_block(v, "continued partition has no rows", err);
 }
 
 static int check_new_partition(struct verify *v, const struct lsmi_block_partition *head,
@@ -164,10 +166,10 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
     if (base_slice_compare(pkey, base_buf_view(&v->pkey)) <= 0)
         return fail_corrupt_block(v, "partitions out of order", err);
     if (base_pkey_len(pkey) != pkey.len)
-        return fail_corrupt_block(v, "a malformed partition key", err);
+        return fail_corrupt_block(v, "malformed partition key", err);
     if (v->filter->bytes && !lsmi_bloom_test(&v->filter->bloom, base_token_get(pkey.data)))
         return lsmi_sst_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
-                                "a partition is missing in it", err);
+                                "a partition is missing from the Bloom filter", err);
     if ((rc = set_buffer(v, &v->pkey, pkey, err)) ||
         (rc = set_buffer(v, &v->static_buf, head->static_row, err)))
         return rc;
@@ -180,10 +182,9 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
                                 "pkey_min is not the first partition", err);
     struct base_partition p = {pkey, head->deletion, v->static_row};
     if (p.static_row.len && !base_row_check(p.static_row))
-        return fail_corrupt_block(v, "a malformed static row", err);
-    return lsmi_count_partition(&v->count, &p)
-               ? BASE_OK
-               : fail_corrupt_block(v, "a malformed static row", err);
+        return fail_corrupt_block(v, "malformed static row", err);
+    return lsmi_count_partition(&v->count, &p) ? BASE_OK
+                                               : fail_corrupt_block(v, "malformed static row", err);
 }
 
 static int check_item(struct verify *v, const struct base_item *item, struct base_err *err)
@@ -193,19 +194,19 @@ static int check_item(struct verify *v, const struct base_item *item, struct bas
     uint8_t position = item->ckey.data[item->ckey.len - 1];
     if (item->kind == BASE_ITEM_ROW) {
         if (!base_row_check(item->row))
-            return fail_corrupt_block(v, "a malformed row", err);
+            return fail_corrupt_block(v, "malformed row", err);
         if (position != BASE_KEY_AT)
-            return fail_corrupt_block(v, "a row at a position that is none", err);
+            return fail_corrupt_block(v, "invalid position byte in row key", err);
     } else {
         if (!base_deletion_equal(item->before, v->open) ||
             base_deletion_equal(item->before, item->after))
-            return fail_corrupt_block(v, "markers that do not fit each other", err);
+            return fail_corrupt_block(v, "mismatched range tombstone markers", err);
         if (position != BASE_KEY_BEFORE && position != BASE_KEY_AFTER)
-            return fail_corrupt_block(v, "a marker at a row", err);
+            return fail_corrupt_block(v, "invalid position byte in range tombstone marker", err);
         v->open = item->after;
     }
     if (!lsmi_count_item(&v->count, item))
-        return fail_corrupt_block(v, "a malformed row", err);
+        return fail_corrupt_block(v, "malformed row", err);
     return set_buffer(v, &v->ckey, item->ckey, err);
 }
 
@@ -214,7 +215,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
     struct lsmi_sst_cursor *c = v->cursor;
     const struct lsmi_block *b = c->data;
     if (b->offset != v->data_end)
-        return fail_corrupt_block(v, "a gap before it", err);
+        return fail_corrupt_block(v, "unexpected gap before the block", err);
     int room = lsmi_cursor_reserve_key(c);
     if (room)
         return no_memory(v, room, err);
@@ -232,7 +233,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
         if ((rc = lsmi_block_pkey(b, i, &v->key)))
             return no_memory(v, rc, err);
         if (head.continued != (i == 0 && v->continues))
-            return fail_corrupt_block(v, "a partition's parts do not fit each other", err);
+            return fail_corrupt_block(v, "inconsistent partition continuation flags", err);
         if ((rc = head.continued ? check_continued(v, &head, err)
                                  : check_new_partition(v, &head, err)))
             return rc;
@@ -244,7 +245,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
                 return rc;
         }
         if (any_marker != head.has_markers)
-            return fail_corrupt_block(v, "a partition's flags are wrong", err);
+            return fail_corrupt_block(v, "invalid partition flags", err);
     }
     v->continues = lsmi_block_continues(b);
     return BASE_OK;
@@ -280,7 +281,7 @@ static int walk(struct verify *v, struct base_err *err)
             return rc;
     }
     if (v->continues)
-        return fail_corrupt_block(v, "the last partition has no end", err);
+        return fail_corrupt_block(v, "the last partition is incomplete", err);
     if (c->data && (rc = end_partition(v, err)))
         return rc;
     return check_index_extent(v, err);
@@ -294,7 +295,7 @@ static int compare_statistics(const struct verify *v, struct base_err *err)
     if (!name)
         return BASE_OK;
     return base_err_set(err, BASE_E_CORRUPT,
-                        "sstable %s: metadata at offset %llu: %s is not what the data say",
+                        "sstable %s: metadata at offset %llu: %s does not match the data",
                         v->sst->path, (unsigned long long)v->sst->footer.metadata_offset, name);
 }
 

@@ -108,7 +108,7 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
                         uint32_t *frame_len, struct base_err *err)
 {
     if (raw.len > INT32_MAX)
-        return fail(w, BASE_E_LIMIT, "a section of 2 GiB", err);
+        return fail(w, BASE_E_LIMIT, "section of 2 GiB or more", err);
     base_buf_reset(&w->packed);
     int rc = BASE_OK;
     if (compressor != BASE_COMPRESS_NONE)
@@ -124,7 +124,7 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
         rc = lsmi_frame_seal(&w->packed, 0, compressor, (uint32_t)raw.len, w->footer.salt,
                              w->offset);
     if (rc)
-        return fail(w, rc, "a block", err);
+        return fail(w, rc, "block", err);
     *frame_len = (uint32_t)w->packed.len;
     return append(w, base_buf_view(&w->packed), err);
 }
@@ -165,7 +165,7 @@ static int add_index_entry(struct lsmi_sst_writer *w, uint32_t number, struct ba
         rc = close_index_block(level, number, &w->separators);
     if (!rc)
         rc = lsmi_index_builder_add(&level->open, separator, offset, len);
-    return rc ? fail(w, rc, "an index entry", err) : BASE_OK;
+    return rc ? fail(w, rc, "index entry", err) : BASE_OK;
 }
 
 /* Writes a level's finished blocks and adds an entry for each to the level above. The separator is
@@ -185,7 +185,7 @@ static int write_level(struct lsmi_sst_writer *w, uint32_t number, struct base_e
         base_buf_reset(&w->key);
         if ((rc = base_buf_put(&w->key, w->separators.data + note->separator_at,
                                note->separator_len)))
-            return fail(w, rc, "an index entry", err);
+            return fail(w, rc, "index entry", err);
         if ((rc = add_index_entry(w, number + 1, base_buf_view(&w->key), offset, len, err)))
             return rc;
     }
@@ -205,7 +205,7 @@ static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
                      ? lsmi_index_builder_finish(&level->open, number, &level->bytes)
                      : close_index_block(level, number, &w->separators);
         if (rc)
-            return fail(w, rc, "an index block", err);
+            return fail(w, rc, "index block", err);
         if (root) {
             uint32_t len;
             w->footer.levels = number;
@@ -275,7 +275,7 @@ static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_er
     if (!rc)
         rc = lsmi_builder_finish(&w->block, continues, &w->raw);
     if (rc)
-        return fail(w, rc, "a data block", err);
+        return fail(w, rc, "data block", err);
     uint64_t offset = w->offset;
     uint32_t len;
     rc = append_frame(w, base_buf_view(&w->raw), w->compressor, &len, err);
@@ -313,7 +313,7 @@ static int enter_partition(struct lsmi_sst_writer *w, bool continued, struct bas
         .static_elsewhere = continued && has_static,
     };
     int rc = lsmi_builder_add_partition(&w->block, &head);
-    return rc ? fail(w, rc, "a partition", err) : BASE_OK;
+    return rc ? fail(w, rc, "partition", err) : BASE_OK;
 }
 
 /* Counts the current partition and adds it to the block, now that it is known to be non-empty.
@@ -330,11 +330,11 @@ static int begin_partition(struct lsmi_sst_writer *w, size_t item_size, struct b
         return rc;
     struct base_partition p = {base_buf_view(&w->pkey), w->deletion, base_buf_view(&w->static_row)};
     if (!lsmi_count_partition(&w->count, &p))
-        return fail(w, BASE_E_CORRUPT, "a static row", err);
+        return fail(w, BASE_E_CORRUPT, "static row", err);
     if (w->info.partition_count == 1 && base_buf_put_slice(&w->pkey_min, p.pkey))
-        return fail(w, BASE_E_NOMEM, "a partition", err);
+        return fail(w, BASE_E_NOMEM, "partition", err);
     if (lsmi_bloom_builder_add(&w->bloom, base_token_get(p.pkey.data)))
-        return fail(w, BASE_E_NOMEM, "the filter", err);
+        return fail(w, BASE_E_NOMEM, "Bloom filter", err);
     w->partition_begun = true;
     return BASE_OK;
 }
@@ -344,9 +344,9 @@ static int end_partition(struct lsmi_sst_writer *w, struct base_err *err)
     if (!w->in_partition)
         return BASE_OK;
     if (w->expects_continuation)
-        return fail(w, BASE_E_CORRUPT, "a partition without its rest", err);
+        return fail(w, BASE_E_CORRUPT, "incomplete partition", err);
     if (!base_deletion_is_none(w->open))
-        return fail(w, BASE_E_CORRUPT, "a range deletion without an end", err);
+        return fail(w, BASE_E_CORRUPT, "unterminated range tombstone", err);
     bool has_content = w->static_row.len || !base_deletion_is_none(w->deletion);
     int rc = !w->partition_begun && has_content ? begin_partition(w, 0, err) : BASE_OK;
     if (w->partition_begun)
@@ -364,7 +364,7 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_parti
     struct base_slice pkey = partition->pkey;
     if (pkey.len < LSMI_PKEY_LEN_MIN || pkey.len > BASE_PKEY_LEN_MAX ||
         base_slice_compare(pkey, base_buf_view(&w->pkey)) <= 0)
-        return fail(w, BASE_E_CORRUPT, "a partition out of order", err);
+        return fail(w, BASE_E_CORRUPT, "partition out of order", err);
     base_buf_reset(&w->pkey);
     base_buf_reset(&w->static_row);
     base_buf_reset(&w->ckey);
@@ -372,7 +372,7 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_parti
     if (!rc)
         rc = base_buf_put_slice(&w->static_row, partition->static_row);
     if (rc)
-        return fail(w, rc, "a partition", err);
+        return fail(w, rc, "partition", err);
     w->deletion = partition->deletion;
     w->open = BASE_DELETION_NONE;
     w->in_partition = true;
@@ -385,15 +385,17 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_parti
 static const char *check_item(const struct lsmi_sst_writer *w, const struct base_item *item)
 {
     if (item->ckey.len == 0 || item->ckey.len > BASE_CKEY_LEN_MAX)
-        return "a clustering key of impossible length";
+        return "invalid clustering key length";
     if (base_slice_compare(item->ckey, base_buf_view(&w->ckey)) <= 0)
-        return "a row or marker out of order";
+        return "row or range tombstone marker out of order";
     if (item->kind == BASE_ITEM_ROW)
-        return item->row.len ? NULL : "an empty row";
+        return item->row.len ? NULL : "empty row";
     if (base_deletion_equal(item->before, item->after) ||
         !base_deletion_equal(item->before, w->open))
-        return "markers that do not fit each other";
-    return item->ckey.data[item->ckey.len - 1] == BASE_KEY_AT ? "a marker at a row" : NULL;
+        return "mismatched range tombstone markers";
+    return item->ckey.data[item->ckey.len - 1] == BASE_KEY_AT
+               ? "range tombstone marker at a row position"
+               : NULL;
 }
 
 int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item,
@@ -418,14 +420,14 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item
     if (rc)
         return rc;
     if ((rc = lsmi_builder_add(&w->block, item)))
-        return fail(w, rc, "a row", err);
+        return fail(w, rc, "row", err);
     if (!lsmi_count_item(&w->count, item))
-        return fail(w, BASE_E_CORRUPT, "a row", err);
+        return fail(w, BASE_E_CORRUPT, "row", err);
     if (item->kind == BASE_ITEM_MARKER)
         w->open = item->after;
     base_buf_reset(&w->ckey);
     rc = base_buf_put_slice(&w->ckey, item->ckey);
-    return rc ? fail(w, rc, "a row", err) : BASE_OK;
+    return rc ? fail(w, rc, "row", err) : BASE_OK;
 }
 
 /* Copying whole blocks. */
@@ -440,7 +442,7 @@ static int count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
         struct base_item item;
         base_buf_reset(key);
         if (base_buf_reserve(key, lsmi_block_key_capacity(b)))
-            return fail(w, BASE_E_NOMEM, "a row", err);
+            return fail(w, BASE_E_NOMEM, "row", err);
         if (head->ckey_prefix.len)
             memcpy(key->data, head->ckey_prefix.data, head->ckey_prefix.len);
         lsmi_block_item(b, row, key->data, head->ckey_prefix.len, &item);
@@ -459,7 +461,7 @@ static int count_rows(struct lsmi_sst_writer *w, const struct lsmi_block *b,
         return BASE_OK;
     base_buf_reset(&w->ckey);
     int rc = base_buf_put_slice(&w->ckey, base_buf_view(&w->row_keys[(head->row_end - 1) & 1]));
-    return rc ? fail(w, rc, "a row", err) : BASE_OK;
+    return rc ? fail(w, rc, "row", err) : BASE_OK;
 }
 
 /* Returns true if the block's first partition is a valid continuation of the current partition. */
@@ -484,11 +486,11 @@ static int enter_copied_partition(struct lsmi_sst_writer *w,
     if (rc)
         return rc;
     if (!lsmi_count_partition(&w->count, &p))
-        return fail(w, BASE_E_CORRUPT, "a static row", err);
+        return fail(w, BASE_E_CORRUPT, "static row", err);
     if (w->info.partition_count == 1 && base_buf_put_slice(&w->pkey_min, pkey))
-        return fail(w, BASE_E_NOMEM, "a partition", err);
+        return fail(w, BASE_E_NOMEM, "partition", err);
     if (lsmi_bloom_builder_add(&w->bloom, base_token_get(pkey.data)))
-        return fail(w, BASE_E_NOMEM, "the filter", err);
+        return fail(w, BASE_E_NOMEM, "Bloom filter", err);
     w->partition_begun = true;
     return BASE_OK;
 }
@@ -503,11 +505,11 @@ static int count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block
         lsmi_block_get_partition(b, i, &head);
         int rc = lsmi_block_pkey(b, i, &w->raw);
         if (rc)
-            return fail(w, rc, "a partition", err);
+            return fail(w, rc, "partition", err);
         if (!head.continued)
             rc = enter_copied_partition(w, &head, base_buf_view(&w->raw), err);
         else if (i || !is_valid_continuation(w, &head, base_buf_view(&w->raw)))
-            return fail(w, BASE_E_CORRUPT, "the rest of another partition", err);
+            return fail(w, BASE_E_CORRUPT, "invalid partition continuation", err);
         w->expects_continuation = false;
         if (!rc)
             rc = count_rows(w, b, &head, err);
@@ -537,9 +539,9 @@ static int set_copied_block_separator(struct lsmi_sst_writer *w, const struct ls
         }
     }
     if (rc)
-        return fail(w, rc, "a data block", err);
+        return fail(w, rc, "data block", err);
     if (base_slice_compare(base_buf_view(&w->key), base_buf_view(&w->last_key)) <= 0)
-        return fail(w, BASE_E_CORRUPT, "a block out of order", err);
+        return fail(w, BASE_E_CORRUPT, "block out of order", err);
     shorten_separator(w);
     return BASE_OK;
 }
@@ -570,7 +572,7 @@ int lsmi_sst_writer_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
     if (!rc)
         rc = lsmi_frame_seal(&w->packed, 0, frame->compressor, frame->size, w->footer.salt, offset);
     if (rc)
-        return fail(w, rc, "a data block", err);
+        return fail(w, rc, "data block", err);
     uint32_t len = (uint32_t)w->packed.len;
     rc = append(w, base_buf_view(&w->packed), err);
     if (!rc)
@@ -691,7 +693,7 @@ static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err 
     uint32_t len;
     int rc = lsmi_bloom_builder_finish(&w->bloom, &filter);
     if (rc)
-        return fail(w, rc, "the filter", err);
+        return fail(w, rc, "Bloom filter", err);
     w->footer.filter_offset = w->offset;
     if (filter.len) {
         if ((rc = append_frame(w, filter, BASE_COMPRESS_NONE, &len, err)))
@@ -705,7 +707,7 @@ static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err 
     w->footer.metadata_offset = w->offset;
     base_buf_reset(&w->raw);
     if ((rc = lsmi_metadata_encode(&m, &w->raw)))
-        return fail(w, rc, "the metadata", err);
+        return fail(w, rc, "metadata", err);
     rc = append_frame(w, base_buf_view(&w->raw), BASE_COMPRESS_NONE, &len, err);
     w->footer.metadata_len = len;
     return rc;

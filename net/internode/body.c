@@ -52,8 +52,9 @@ int neti_payload_open(struct base_slice payload, bool lz4, size_t raw_size, stru
     if (!lz4)
         return raw_size == payload.len
                    ? BASE_OK
-                   : base_err_set(err, BASE_E_CORRUPT, "body: %zu bytes, declared %zu", payload.len,
-                                  raw_size);
+                   : base_err_set(err, BASE_E_CORRUPT,
+                                  "body: size is %zu bytes, but the header declares %zu",
+                                  payload.len, raw_size);
     base_buf_init(raw, raw_size);
     int rc = base_buf_reserve(raw, raw_size);
     if (rc == BASE_OK)
@@ -63,7 +64,7 @@ int neti_payload_open(struct base_slice payload, bool lz4, size_t raw_size, stru
         *frames = (struct base_slice){0};
         return base_err_set(err, rc, "body: %s",
                             rc == BASE_E_NOMEM ? "out of memory"
-                                               : "it does not decompress to its declared size");
+                                               : "data does not decompress to the declared size");
     }
     raw->len = raw_size;
     *frames = base_buf_view(raw);
@@ -122,16 +123,18 @@ int neti_body_parse(struct base_slice bytes, size_t raw_size_max, struct neti_bo
     const uint8_t *p = bytes.data;
     memset(out, 0, sizeof *out);
     if (bytes.len > 0 && p[0] != NETI_VERSION)
-        return base_err_set(err, BASE_E_VERSION,
-                            "body: version %u, here %u: the nodes' versions are too far apart",
-                            p[0], NETI_VERSION);
+        return base_err_set(
+            err, BASE_E_VERSION,
+            "body: unsupported version %u (expected %u): the nodes run incompatible releases", p[0],
+            NETI_VERSION);
     if (bytes.len < NETI_BODY_HEADER)
-        return base_err_set(err, BASE_E_CORRUPT, "body: %zu bytes are none", bytes.len);
+        return base_err_set(err, BASE_E_CORRUPT, "body: truncated header (%zu bytes)", bytes.len);
     if ((p[1] & ~(NETI_BODY_LZ4 | NETI_BODY_WANTS_LZ4)) != 0 || p[2] >= NET_INTERNODE_LANES ||
         p[3] != 0)
-        return base_err_set(err, BASE_E_CORRUPT, "body: unknown flags %#x or lane %u", p[1], p[2]);
+        return base_err_set(err, BASE_E_CORRUPT, "body: unknown flags %#x or connection type %u",
+                            p[1], p[2]);
     if (base_get_le32(p + 4) > raw_size_max)
-        return base_err_set(err, BASE_E_LIMIT, "body: %u bytes of messages, at most %zu are taken",
+        return base_err_set(err, BASE_E_LIMIT, "body: %u bytes of messages exceed the limit of %zu",
                             base_get_le32(p + 4), raw_size_max);
     out->flags = p[1];
     out->lane = p[2];
@@ -192,28 +195,28 @@ int neti_chunk_get(struct base_reader *in, struct neti_session *session, int lan
 {
     memset(out, 0, sizeof *out);
     if (base_reader_left(in) < NETI_CHUNK_HEADER)
-        return base_err_set(err, BASE_E_BUSY, "response: cut off in a chunk's head");
+        return base_err_set(err, BASE_E_BUSY, "response: truncated chunk header");
     const uint8_t *p = in->p;
     size_t size = base_get_le32(p), raw_size = base_get_le32(p + 4);
     unsigned flags = base_get_le32(p + 12);
     if (size > raw_size_max || raw_size > raw_size_max)
         return base_err_set(err, BASE_E_LIMIT,
-                            "response: a chunk of %zu bytes, at most %zu are taken",
+                            "response: chunk of %zu bytes exceeds the limit of %zu",
                             size > raw_size ? size : raw_size, raw_size_max);
     if (base_get_le32(p + 8) != number ||
         (flags & ~(unsigned)(NETI_CHUNK_LZ4 | NETI_CHUNK_END | NETI_CHUNK_REFUSED)) != 0)
         return base_err_set(err, BASE_E_CORRUPT,
-                            "response: chunk %u with flags %#x where chunk %u must be",
+                            "response: received chunk %u with flags %#x, expected chunk %u",
                             base_get_le32(p + 8), flags, number);
     if (base_reader_left(in) - NETI_CHUNK_HEADER < size)
-        return base_err_set(err, BASE_E_BUSY, "response: cut off in a chunk");
+        return base_err_set(err, BASE_E_BUSY, "response: truncated chunk");
     out->payload = base_slice(p + NETI_CHUNK_HEADER, size);
     if (session) {
         uint8_t mac[NETI_MAC_LEN];
         sign_chunk(session, lane, sequence, p, out->payload, mac);
         if (gnutls_memcmp(mac, p + 16, NETI_MAC_LEN) != 0) {
             memset(out, 0, sizeof *out);
-            return base_err_set(err, BASE_E_CORRUPT, "response: a chunk's MAC is wrong");
+            return base_err_set(err, BASE_E_CORRUPT, "response: invalid chunk MAC");
         }
     }
     out->flags = flags;

@@ -186,7 +186,7 @@ static int refused_hello(const struct neti_peer *peer, long status, struct base_
                       : ' ';
     text[len] = 0;
     return base_err_set(err, peer->rejected ? BASE_E_UNAUTHORIZED : BASE_E_IO,
-                        "it answered the hello with status %ld: %s", status, text);
+                        "handshake failed with HTTP status %ld: %s", status, text);
 }
 
 static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
@@ -217,7 +217,7 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     }
     if (peer->failed)
         base_logf(internode->config.log, BASE_LOG_INFO, "internode: %s: connected", peer->address);
-    base_trace(internode->config.log, "%s: a session began", peer->address);
+    base_trace(internode->config.log, "%s: session established", peer->address);
     peer->failed = false;
     BASE_ASSERT(!peer->session);
     peer->session = session;
@@ -243,7 +243,8 @@ static void start_handshake(struct neti_peer *peer)
                                          : NETI_KIND_CERTIFICATE;
     if (credential->kind == NETI_KIND_CERTIFICATE && !config->tls.certificate) {
         rc = base_err_set(&err, BASE_E_UNAUTHORIZED,
-                          "no secret, no token and no certificate to say hello with");
+                          "cannot authenticate the handshake: no cluster secret, token or "
+                          "certificate is configured");
         goto out;
     }
     rc = neti_hello_begin(&peer->hello, config, &err);

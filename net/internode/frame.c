@@ -100,25 +100,25 @@ int net_frame_get(struct base_reader *in, size_t frame_size_max, struct base_mes
     memset(out, 0, sizeof *out);
     size_t left = base_reader_left(in);
     if (left > 0 && in->p[0] != NET_FRAME_VERSION)
-        return base_err_set(err, BASE_E_VERSION, "frame: version %u, here %u", in->p[0],
-                            NET_FRAME_VERSION);
+        return base_err_set(err, BASE_E_VERSION, "frame: unsupported version %u (expected %u)",
+                            in->p[0], NET_FRAME_VERSION);
     if (left < NETI_FRAME_HEADER)
-        return base_err_set(err, BASE_E_BUSY, "frame: cut off in its header");
+        return base_err_set(err, BASE_E_BUSY, "frame: truncated header");
     const uint8_t *p = in->p;
     size_t size = base_get_le32(p + 4);
     if (size > frame_size_max)
-        return base_err_set(err, BASE_E_LIMIT, "frame: a body of %zu bytes, at most %zu are taken",
+        return base_err_set(err, BASE_E_LIMIT, "frame: body of %zu bytes exceeds the limit of %zu",
                             size, frame_size_max);
     size_t items = p[3];
     if (left - NETI_FRAME_HEADER < items + size)
-        return base_err_set(err, BASE_E_BUSY, "frame: cut off in its body");
+        return base_err_set(err, BASE_E_BUSY, "frame: truncated body");
     if (checksum(p, items + size) != base_get_le64(p + 56))
         return base_err_set(err, BASE_E_CORRUPT, "frame: checksum mismatch");
     if ((p[1] & ~FLAGS_ALL) != 0)
         return base_err_set(err, BASE_E_CORRUPT, "frame: unknown flags %#x", p[1]);
     if (!get_items(base_slice(p + NETI_FRAME_HEADER, items), out)) {
         memset(out, 0, sizeof *out);
-        return base_err_set(err, BASE_E_CORRUPT, "frame: its items are cut off");
+        return base_err_set(err, BASE_E_CORRUPT, "frame: truncated items");
     }
     out->flags = p[1];
     out->verb = p[2];

@@ -40,7 +40,7 @@ void neti_warn_rate_limited(struct net_internode *internode, const char *what, c
     }
     if (internode->complaints)
         base_logf(internode->config.log, BASE_LOG_WARN,
-                  "internode: %s: %s (and %llu times such things before)", what, detail,
+                  "internode: %s: %s (%llu earlier warnings suppressed)", what, detail,
                   (unsigned long long)internode->complaints);
     else
         base_logf(internode->config.log, BASE_LOG_WARN, "internode: %s: %s", what, detail);
@@ -86,13 +86,14 @@ static int check_config(const struct net_internode_config *config, struct base_e
     BASE_ASSERT(config->on_request && config->on_reply && config->on_undelivered &&
                 config->on_unanswered);
     if (strlen(config->cluster_name) > 255)
-        return base_err_set(err, BASE_E_CONFIG, "cluster_name: more than 255 bytes");
+        return base_err_set(err, BASE_E_CONFIG, "cluster_name must be at most 255 bytes long");
     BASE_ASSERT(config->token.len <= NET_CREDENTIAL_LEN_MAX);
     if (config->posts_max == 0 || config->body_size_max > UINT32_MAX ||
         config->frame_size_max + NETI_FRAME_HEADER > config->body_size_max)
-        return base_err_set(err, BASE_E_CONFIG,
-                            "internode limits: a message of %zu bytes does not fit a body of %zu",
-                            config->frame_size_max, config->body_size_max);
+        return base_err_set(
+            err, BASE_E_CONFIG,
+            "invalid internode limits: a message of %zu bytes does not fit in a body of %zu bytes",
+            config->frame_size_max, config->body_size_max);
     return BASE_OK;
 }
 

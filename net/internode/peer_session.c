@@ -47,8 +47,8 @@ static int negotiate_version(const struct net_internode_config *config, const ui
     base_uuid_print(host_id, id);
     base_uuid_print(config->host_id, own_id);
     return base_err_set(err, BASE_E_VERSION,
-                        "hello: node %s speaks versions %u to %u of messages, node %s speaks %u to "
-                        "%u: upgrade %s",
+                        "handshake: node %s supports message versions %u to %u, but node %s "
+                        "supports %u to %u; upgrade %s",
                         id, peer.least, peer.greatest, own_id, own.least, own.greatest,
                         peer.greatest < own.greatest ? id : own_id);
 }
@@ -199,7 +199,7 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
     memcpy(p + HELLO_HEAD, config->cluster_name, name_len);
     if (!hello_mac(&hello->credential, "client", base_slice(p, len), (struct base_slice){0},
                    p + len))
-        return base_err_no_memory(err, "hello");
+        return base_err_no_memory(err, "handshake");
     hello->request_len = len + NETI_MAC_LEN;
     return BASE_OK;
 }
@@ -214,19 +214,21 @@ int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *
     int rc = BASE_OK;
     *out = NULL;
     if (answer.len > 0 && answer.data[0] != NETI_VERSION) {
-        rc = base_err_set(err, BASE_E_VERSION, "hello: answered by version %u, here %u",
+        rc = base_err_set(err, BASE_E_VERSION,
+                          "handshake: unsupported response version %u (expected %u)",
                           answer.data[0], NETI_VERSION);
         goto out;
     }
     if (answer.len < ANSWER_LEN) {
-        rc = base_err_set(err, BASE_E_CORRUPT, "hello: an answer of %zu bytes", answer.len);
+        rc = base_err_set(err, BASE_E_CORRUPT, "handshake: truncated response (%zu bytes)",
+                          answer.len);
         goto out;
     }
     if (!hello_mac(&hello->credential, "server", request,
                    base_slice(answer.data, answer.len - NETI_MAC_LEN), mac) ||
         gnutls_memcmp(mac, answer.data + answer.len - NETI_MAC_LEN, NETI_MAC_LEN) != 0) {
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,
-                          "hello: the response does not prove that the peer has the %s",
+                          "handshake: the response does not prove that the peer has the %s",
                           hello->credential.kind == NETI_KIND_SECRET ? "cluster secret" : "token");
         goto out;
     }
@@ -235,7 +237,7 @@ int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *
         goto out;
     session = session_new();
     if (!session || !session_keys(session, &hello->credential, request, answer)) {
-        rc = base_err_no_memory(err, "hello");
+        rc = base_err_no_memory(err, "handshake");
         goto out;
     }
     memcpy(session->id, answer.data + 24, NETI_SESSION_ID_LEN);
@@ -362,16 +364,18 @@ static int find_credential(const struct net_internode_config *config, bool certi
             continue;
         has_any = true;
         if (!hello_mac(credential, "client", transcript, (struct base_slice){0}, mac))
-            return base_err_no_memory(err, "hello");
+            return base_err_no_memory(err, "handshake");
         if (gnutls_memcmp(mac, request.data + transcript.len, NETI_MAC_LEN) == 0)
             return BASE_OK;
     }
     if (has_any)
-        return base_err_set(err, BASE_E_UNAUTHORIZED, "hello: the %s is not this node's",
-                            names[kind]);
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "handshake: the %s does not match this node's", names[kind]);
     return base_err_set(
-        err, BASE_E_UNAUTHORIZED, "hello: keyed by a %s, and this node %s", names[kind],
-        kind == NETI_KIND_CERTIFICATE ? "saw none that it trusts on this connection" : "has none");
+        err, BASE_E_UNAUTHORIZED, "handshake: the client authenticates with a %s, but this node %s",
+        names[kind],
+        kind == NETI_KIND_CERTIFICATE ? "received no trusted certificate on this connection"
+                                      : "has none");
 }
 
 static int check_hello(const struct net_internode_config *config, bool certified,
@@ -379,13 +383,14 @@ static int check_hello(const struct net_internode_config *config, bool certified
                        struct base_err *err)
 {
     if (request.len > 0 && request.data[0] != NETI_VERSION)
-        return base_err_set(err, BASE_E_VERSION, "hello: version %u, here %u", request.data[0],
-                            NETI_VERSION);
+        return base_err_set(err, BASE_E_VERSION, "handshake: unsupported version %u (expected %u)",
+                            request.data[0], NETI_VERSION);
     if (request.len < HELLO_HEAD ||
         request.len < (size_t)HELLO_HEAD + request.data[56] + NETI_MAC_LEN)
-        return base_err_set(err, BASE_E_CORRUPT, "hello: %zu bytes are none", request.len);
+        return base_err_set(err, BASE_E_CORRUPT, "handshake: truncated request (%zu bytes)",
+                            request.len);
     if (request.data[1] < NETI_KIND_SECRET || request.data[1] > NETI_KIND_CERTIFICATE)
-        return base_err_set(err, BASE_E_CORRUPT, "hello: unknown kind %u of credential",
+        return base_err_set(err, BASE_E_CORRUPT, "handshake: unknown credential type %u",
                             request.data[1]);
     int rc = find_credential(config, certified, request, credential, err);
     if (rc != BASE_OK)
@@ -396,15 +401,16 @@ static int check_hello(const struct net_internode_config *config, bool certified
     if (cluster.len && credential->kind != NETI_KIND_SECRET && config->secrets &&
         config->secrets->len[0])
         return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "hello: a node needs the cluster secret: start it with the members' "
-                            "cluster_secret_file");
+                            "handshake: a joining node requires the cluster secret; start it with "
+                            "the same cluster_secret_file as the members");
     if (cluster.len && !base_slice_equal(cluster, base_slice_str(config->cluster_name))) {
         char shown[CLUSTER_NAME_LEN_MAX + 1];
         for (size_t i = 0; i < cluster.len; i++) /* sanitize it for the log */
             shown[i] =
                 cluster.data[i] < 0x20 || cluster.data[i] == 0x7f ? '?' : (char)cluster.data[i];
         return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "hello: from a node of the cluster \"%.*s\", this is a node of \"%s\"",
+                            "handshake: the connecting node belongs to cluster \"%.*s\", but this "
+                            "node belongs to \"%s\"",
                             (int)cluster.len, shown, config->cluster_name);
     }
     return BASE_OK;
@@ -437,7 +443,7 @@ int neti_hello_answer(struct neti_sessions *sessions, const struct net_internode
     if (rc != BASE_OK) {
         neti_session_release(session);
         base_buf_reset(answer);
-        rc = base_err_set(err, rc, "hello: out of memory");
+        rc = base_err_set(err, rc, "handshake: out of memory");
         goto out;
     }
     memcpy(session->id, p + 24, NETI_SESSION_ID_LEN);

@@ -35,7 +35,7 @@ static int deliver(struct neti_post *post, const struct neti_chunk *chunk, struc
         if (!(message.flags & BASE_MESSAGE_REPLY) ||
             !base_uuid_equal(message.sender, post->session->peer)) {
             rc = base_err_set(err, BASE_E_CORRUPT,
-                              "response: a message that is no reply of this peer");
+                              "response: message is not a reply from this peer");
             break;
         }
         internode->stats.frames_received++;
@@ -64,7 +64,7 @@ static int take_chunks(struct neti_post *post, struct base_err *err)
         rc = deliver(post, &chunk, err);
     }
     if (rc == BASE_OK && base_reader_left(&in) > 0)
-        rc = base_err_set(err, BASE_E_CORRUPT, "response: bytes behind its end");
+        rc = base_err_set(err, BASE_E_CORRUPT, "response: unexpected data after the last chunk");
     size_t left = base_reader_left(&in);
     if (left && in.p != post->in.data) /* avoid moving a large chunk for each piece that arrives */
         memmove(post->in.data, in.p, left);
@@ -164,8 +164,8 @@ static void send_again(struct neti_post *post)
 {
     struct neti_lane *lane = post->lane;
     struct neti_queue again = post->frames;
-    base_trace(lane->peer->internode->config.log, "%s has forgotten our session: hello again",
-               lane->peer->address);
+    base_trace(lane->peer->internode->config.log,
+               "%s no longer has this session: repeating the handshake", lane->peer->address);
     neti_queue_init(&post->frames);
     struct neti_queue old = lane->queue;
     neti_queue_init(&lane->queue);
@@ -255,7 +255,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
         if (!base_uuid_equal(q->to, any_host) &&
             !base_uuid_equal(q->to, lane->peer->session->peer)) {
             neti_warn_rate_limited(internode, lane->peer->address,
-                                   "the node there has another host id than the one addressed");
+                                   "the node at this address has an unexpected host id");
             lane->peer->wants_other = true;
             neti_lane_undelivered(lane, q);
             continue;

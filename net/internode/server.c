@@ -227,7 +227,7 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
             internode->stats.frames_sent++;
             count_bytes(post, post->chunk.len - before);
         } else {
-            neti_warn_rate_limited(internode, "a reply is not sent", base_err_words(rc));
+            neti_warn_rate_limited(internode, "cannot send a reply", base_err_words(rc));
             post->chunk.len = before;
         }
     }
@@ -253,11 +253,13 @@ static int decode_frames(struct neti_inpost *post, struct base_slice frames, str
         struct base_message message;
         int rc = net_frame_get(&in, internode->config.frame_size_max, &message, err);
         if (rc != BASE_OK)
-            return rc == BASE_E_BUSY ? base_err_set(err, BASE_E_CORRUPT, "a frame is cut off") : rc;
+            return rc == BASE_E_BUSY ? base_err_set(err, BASE_E_CORRUPT, "truncated frame") : rc;
         if (message.flags & BASE_MESSAGE_REPLY)
-            return base_err_set(err, BASE_E_CORRUPT, "a reply where requests come");
+            return base_err_set(err, BASE_E_CORRUPT,
+                                "received a reply where a request was expected");
         if (!base_uuid_equal(message.sender, post->session->peer))
-            return base_err_set(err, BASE_E_UNAUTHORIZED, "a message in another node's name");
+            return base_err_set(err, BASE_E_UNAUTHORIZED,
+                                "message sender does not match the authenticated peer");
         struct inbound *own = &post->inbound[post->count++];
         own->public.message = message;
         own->public.lane = post->lane;
@@ -321,7 +323,7 @@ static void log_refusal(struct net_internode *internode, const struct net_http_r
 {
     char host[64], what[100];
     net_http_get_client_address(request, host);
-    snprintf(what, sizeof what, "refused a request from %s", host);
+    snprintf(what, sizeof what, "rejected a request from %s", host);
     neti_warn_rate_limited(internode, what, cause);
 }
 
@@ -405,8 +407,8 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
     }
     rc = neti_body_verify(bytes, session) ? take_sequence(session, &body) : BASE_E_UNAUTHORIZED;
     if (rc == BASE_E_UNAUTHORIZED) {
-        log_refusal(internode, request, "a body whose MAC is wrong, or that came before");
-        refuse(internode, request, 403, "the MAC is wrong, or it came before\n");
+        log_refusal(internode, request, "invalid MAC or replayed request");
+        refuse(internode, request, 403, "invalid MAC or replayed request\n");
         return;
     }
     neti_session_mark_used(session, now_ns);
@@ -477,6 +479,6 @@ bool net_internode_handle(struct net_internode *internode, struct net_http_reque
     else if (base_slice_equal(path, BASE_SLICE_LIT("hello")))
         handle_hello(internode, request);
     else
-        refuse(internode, request, 404, "nothing is here\n");
+        refuse(internode, request, 404, "not found\n");
     return true;
 }

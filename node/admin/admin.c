@@ -55,7 +55,8 @@ const struct base_keyspace *nodei_admin_keyspace(struct nodei_admin *call, struc
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(call->schema, name);
     if (!keyspace)
-        base_err_set(call->err, BASE_E_NOTFOUND, "there is no keyspace %.*s", BASE_SLICE_ARG(name));
+        base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
+                     BASE_SLICE_ARG(name));
     return keyspace;
 }
 
@@ -696,7 +697,8 @@ static int report_unknown_command(const char *command, struct base_err *err)
         size_t at = strlen(all);
         snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", commands[i].about.name);
     }
-    return base_err_set(err, BASE_E_NOTFOUND, "there is no command \"%s\": %s", command, all);
+    return base_err_set(err, BASE_E_NOTFOUND, "unknown command \"%s\"; available commands: %s",
+                        command, all);
 }
 
 static int run_command(struct nodei_admin *call, const struct command *command,
@@ -714,7 +716,7 @@ static int run_command(struct nodei_admin *call, const struct command *command,
     if (rc == BASE_OK) {
         rc = base_json_finish(&call->json);
         if (rc != BASE_OK)
-            base_err_set(call->err, rc, "the answer: %s", base_err_words(rc));
+            base_err_set(call->err, rc, "cannot encode the response: %s", base_err_words(rc));
     }
     if (rc != BASE_OK)
         json->len = start;
@@ -735,9 +737,10 @@ static int run_locally(struct node *node, const char *command, const char *const
         return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
                             command);
     if (node->coordinator_only && (node->foreign || (known->flags & LOCAL)))
-        return base_err_set(err, BASE_E_INVALID,
-                            "%s: this connection stores nothing; ask a node: %s %s", command,
-                            node->foreign ? "nodetool" : "ringlet --host HOST", command);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "cannot run %s: this connection stores no data; run it on a node: %s %s", command,
+            node->foreign ? "nodetool" : "ringlet --host HOST", command);
     struct nodei_admin call = {.node = node, .args = args, .arg_count = arg_count, .err = err};
     /* The session holds no reference to the node. The HTTP API also runs commands while the node is
      * starting or closing, and it stops before the node does. */
@@ -775,5 +778,5 @@ int node_admin_render(const char *command, struct base_slice json, struct base_b
     if (l.rc == BASE_OK)
         return BASE_OK;
     text->len = start;
-    return base_err_wrap(err, l.rc, "lay out the answer of %s", command);
+    return base_err_wrap(err, l.rc, "format the response of %s", command);
 }

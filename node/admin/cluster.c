@@ -163,7 +163,7 @@ int nodei_view_open(struct node *node, struct nodei_view *view, struct base_err 
     if (view->clustered) {
         rc = nodei_on_loop(node, visit_cluster, &visit, err);
         if (rc == BASE_OK && visit.rc != BASE_OK)
-            rc = base_err_set(err, visit.rc, "the view of the cluster: %s",
+            rc = base_err_set(err, visit.rc, "cannot read the cluster state: %s",
                               base_err_words(visit.rc));
     } else {
         rc = fill_standalone_view(node, view);
@@ -699,7 +699,7 @@ static int token_of_args(struct nodei_admin *call, const struct base_table *tabl
     base_buf_init(&pk, 1 << 20);
     int rc = BASE_OK;
     if (table->partition_key_count > KEY_PARTS_MAX || count > KEY_PARTS_MAX)
-        return base_err_set(call->err, BASE_E_LIMIT, "a key of more than %d columns",
+        return base_err_set(call->err, BASE_E_LIMIT, "partition key has more than %d columns",
                             KEY_PARTS_MAX);
     memcpy(parts, call->args + 2, count * sizeof parts[0]);
     if (count == 1 && table->partition_key_count > 1) {
@@ -756,7 +756,7 @@ int nodei_admin_getendpoints(struct nodei_admin *call)
     struct nodei_view view;
     int64_t token = 0;
     if (!table)
-        return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "there is no table %s.%s",
+        return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
                                        call->args[0], call->args[1])
                         : BASE_E_NOTFOUND;
     int rc = token_of_args(call, table, &token);
@@ -783,11 +783,12 @@ int node_endpoints(struct node *node, const struct base_schema *schema,
     struct base_json_writer writer;
     struct nodei_view view;
     if (!keyspace)
-        return base_err_set(err, BASE_E_NOTFOUND, "there is no keyspace %.*s",
+        return base_err_set(err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
                             BASE_SLICE_ARG(keyspace_name));
     if (node->foreign)
-        return base_err_set(err, BASE_E_INVALID, "%s: the cluster's own nodetool knows replicas",
-                            node->dir);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
     int rc = nodei_view_open(node, &view, err);
     if (rc != BASE_OK)
         return rc;

@@ -7,8 +7,9 @@
 
 static int no_log(struct nodei_admin *call)
 {
-    return base_err_set(call->err, BASE_E_INVALID,
-                        "this node writes no log: it runs inside a program, not as ringlet node");
+    return base_err_set(
+        call->err, BASE_E_INVALID,
+        "this node has no log: it is embedded in an application, not run by `ringlet node`");
 }
 
 int nodei_admin_getlogginglevels(struct nodei_admin *call)

@@ -21,7 +21,8 @@ static int open_view(struct nodei_admin *call, struct nodei_view *view)
 {
     int rc = nodei_view_open(call->node, view, call->err);
     if (rc == BASE_OK && (!view->clustered || !view->ring))
-        rc = base_err_set(call->err, BASE_E_INVALID, "this node is alone: there is no cluster");
+        rc = base_err_set(call->err, BASE_E_INVALID,
+                          "this node is standalone and does not belong to a cluster");
     return rc;
 }
 
@@ -64,8 +65,8 @@ static int check_replicas(struct nodei_admin *call, const struct nodei_view *vie
         if (stay < rf)
             return base_err_set(
                 call->err, BASE_E_INVALID,
-                "keyspace %.*s wants %u replicas, and %u members would be left for them: add a "
-                "node, ALTER KEYSPACE, or say --force",
+                "keyspace %.*s requires %u replicas, but only %u members would remain to hold "
+                "them; add a node, run ALTER KEYSPACE, or use --force",
                 BASE_SLICE_ARG(keyspace->name), rf, stay);
     }
     return BASE_OK;
@@ -80,7 +81,7 @@ static int propose(struct nodei_admin *call, enum ring_change_kind kind, struct 
     base_buf_init(&bytes, 4096);
     int rc = ring_change_encode(&what, &bytes);
     if (rc != BASE_OK)
-        return base_err_no_memory(call->err, "a change of members");
+        return base_err_no_memory(call->err, "membership change");
     for (int tries = 0; tries < TRIES_MAX; tries++) {
         struct nodei_view view;
         rc = open_view(call, &view);
@@ -122,17 +123,21 @@ static int parse_arguments(struct nodei_admin *call, const char **name, bool *fo
         const char *word = call->args[i];
         bool is_force = strcmp(word, "--force") == 0 || strcmp(word, "-f") == 0;
         if (!is_force && (!name || *name || *word == '-' || !*word))
-            return base_err_set(call->err, BASE_E_INVALID,
-                                name ? "\"%s\" is one word too many, or no address"
-                                     : "it is this node that leaves, and \"%s\" says nothing here: "
-                                       "for another one, ringlet --host HOST decommission",
-                                word);
+            return base_err_set(
+                call->err, BASE_E_INVALID,
+                name ? "unexpected argument \"%s\": expected one address or host id"
+                     : "unexpected argument \"%s\": decommission applies to this node; for another "
+                       "node, run `ringlet --host HOST decommission`",
+                word);
         *force |= is_force;
         if (!is_force)
             *name = word;
     }
-    return name && !*name ? base_err_set(call->err, BASE_E_INVALID, "which member? See status")
-                          : BASE_OK;
+    return name && !*name
+               ? base_err_set(
+                     call->err, BASE_E_INVALID,
+                     "no member specified; see `ringlet status` for addresses and host ids")
+               : BASE_OK;
 }
 
 static int put_result(struct nodei_admin *call, const char *what, int rc)
@@ -156,7 +161,7 @@ int nodei_admin_decommission(struct nodei_admin *call)
     rc = open_view(call, &view);
     int member = rc == BASE_OK ? ring_member_find(view.ring, self) : 0;
     if (rc == BASE_OK && member < 0)
-        rc = base_err_set(call->err, BASE_E_INVALID, "this node is no member of the cluster");
+        rc = base_err_set(call->err, BASE_E_INVALID, "this node is not a member of the cluster");
     bool leaves = rc == BASE_OK && view.ring->members[member].state == RING_MEMBER_LEAVING;
     if (rc == BASE_OK && !leaves && !force)
         rc = check_replicas(call, &view, &view.ring->members[member]);
@@ -165,7 +170,7 @@ int nodei_admin_decommission(struct nodei_admin *call)
         rc = propose(call, RING_CHANGE_LEAVE, self);
     if (rc == BASE_OK)
         rc = wait_until_gone(call, self);
-    return put_result(call, "this node has left the cluster, and ends", rc);
+    return put_result(call, "this node has left the cluster and is shutting down", rc);
 }
 
 /* Returns BASE_E_INVALID if the member is the only replica of some rows, so that the operator has
@@ -178,8 +183,8 @@ static int check_loss(struct nodei_admin *call, const struct nodei_view *view,
         double share = nodei_estimate_loss(view->ring, keyspace, &host_id, 1).share;
         if (share > 0 && !keyspace->grows && !base_keyspace_is_diagnostic(keyspace->name))
             return base_err_set(call->err, BASE_E_INVALID,
-                                "%.1f%% of the rows of keyspace %.*s have no other replica than %s "
-                                "and would be lost: start it again, or say --force",
+                                "%.1f%% of the rows of keyspace %.*s have no replica other than %s "
+                                "and would be lost; restart that node, or use --force",
                                 100 * share, BASE_SLICE_ARG(keyspace->name), name);
     }
     return BASE_OK;
@@ -189,8 +194,8 @@ static int check_loss(struct nodei_admin *call, const struct nodei_view *view,
 static void put_loss(const struct nodei_admin *call, const struct nodei_view *view,
                      struct base_uuid host_id, struct base_buf *text)
 {
-    int rc = base_buf_printf(text, "it is no member any more; others take over its ranges (see "
-                                   "netstats)");
+    int rc = base_buf_printf(text, "the node has been removed from the cluster; other members take "
+                                   "over its ranges (see netstats)");
     bool any = false;
     for (size_t k = 0; rc == BASE_OK && k < call->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
@@ -198,12 +203,12 @@ static void put_loss(const struct nodei_admin *call, const struct nodei_view *vi
         if ((!loss.one && loss.share <= 0) || keyspace->grows ||
             base_keyspace_is_diagnostic(keyspace->name))
             continue;
-        rc = base_buf_printf(text, "%s%.*s%s",
-                             any ? ", "
-                                 : ". Lost are writes that it alone had acknowledged (at "
-                                   "ONE), in ",
-                             BASE_SLICE_ARG(keyspace->name),
-                             loss.share > 0 ? " (and rows without another replica)" : "");
+        rc = base_buf_printf(
+            text, "%s%.*s%s",
+            any ? ", "
+                : ". Writes that only the removed node had acknowledged (at ONE) are lost in ",
+            BASE_SLICE_ARG(keyspace->name),
+            loss.share > 0 ? " (also rows that had no other replica)" : "");
         any = true;
     }
     if (rc != BASE_OK || base_buf_put_u8(text, 0) != BASE_OK)
@@ -216,7 +221,8 @@ int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
     int rc = open_view(call, &view),
         member = rc == BASE_OK ? ring_member_named(view.ring, name) : -1;
     if (rc == BASE_OK && member < 0)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND, "--without: %s is no member", name);
+        rc = base_err_set(call->err, BASE_E_NOTFOUND,
+                          "--without: %s is not a member of the cluster", name);
     if (rc != BASE_OK) {
         nodei_view_close(&view);
         return rc;
@@ -226,7 +232,7 @@ int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
     bool is_out = m->left_out;
     if (m->info.alive)
         rc = base_err_set(call->err, BASE_E_INVALID,
-                          "--without: %s is up, and takes part in repairs", name);
+                          "--without: %s is up and cannot be excluded from repair", name);
     nodei_view_close(&view);
     return rc == BASE_OK && !is_out ? propose(call, RING_CHANGE_LEAVE_OUT, host_id) : rc;
 }
@@ -244,15 +250,16 @@ static int remove_member(struct nodei_admin *call, bool even_alive)
     rc = open_view(call, &view);
     int member = rc == BASE_OK ? ring_member_named(view.ring, name) : 0;
     if (rc == BASE_OK && member < 0)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND, "%s is no member of the cluster: see status",
-                          name);
+        rc = base_err_set(call->err, BASE_E_NOTFOUND,
+                          "%s is not a member of the cluster; see `ringlet status`", name);
     if (rc == BASE_OK)
         host_id = view.ring->members[member].host_id;
     for (size_t i = 0; rc == BASE_OK && !even_alive && i < view.member_count; i++)
         if (view.members[i].ring_index == (size_t)member && view.members[i].info.alive)
-            rc = base_err_set(
-                call->err, BASE_E_INVALID,
-                "%s is alive: `ringlet decommission` on it lets it hand over its rows", name);
+            rc = base_err_set(call->err, BASE_E_INVALID,
+                              "cannot remove %s: it is up; run `ringlet decommission` on it to "
+                              "stream its rows to other members",
+                              name);
     if (rc == BASE_OK && !even_alive && !force)
         rc = check_replicas(call, &view, &view.ring->members[member]);
     if (rc == BASE_OK && !even_alive && !force)
@@ -263,7 +270,9 @@ static int remove_member(struct nodei_admin *call, bool even_alive)
     nodei_view_close(&view);
     if (rc == BASE_OK)
         rc = propose(call, RING_CHANGE_REMOVE, host_id);
-    rc = put_result(call, text.len ? (const char *)text.data : "it is no member any more", rc);
+    rc = put_result(
+        call, text.len ? (const char *)text.data : "the node has been removed from the cluster",
+        rc);
     base_buf_fini(&text);
     return rc;
 }

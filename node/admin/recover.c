@@ -84,10 +84,11 @@ static int parse_arguments(struct nodei_admin *call, struct recover_call *r)
         if (strcmp(call->args[i], "--yes") == 0)
             r->quorum_recovery.dry = false;
         else if (r->quorum_recovery.expected_count == NAMED_MAX)
-            return base_err_set(call->err, BASE_E_LIMIT, "more than %d hosts", NAMED_MAX);
+            return base_err_set(call->err, BASE_E_LIMIT, "too many host ids (limit %d)", NAMED_MAX);
         else if (!base_uuid_parse(base_slice_str(call->args[i]),
                                   &r->named[r->quorum_recovery.expected_count++]))
-            return base_err_set(call->err, BASE_E_INVALID, "%s is no host id", call->args[i]);
+            return base_err_set(call->err, BASE_E_INVALID, "%s is not a valid host id",
+                                call->args[i]);
     }
     return BASE_OK;
 }
@@ -109,7 +110,8 @@ int nodei_admin_recover(struct nodei_admin *call)
     atomic_init(&r.over, false);
     int rc = nodei_view_open(call->node, &view, call->err);
     if (rc == BASE_OK && (!view.clustered || !view.ring))
-        rc = base_err_set(call->err, BASE_E_INVALID, "this node is alone: there is no cluster");
+        rc = base_err_set(call->err, BASE_E_INVALID,
+                          "this node is standalone and does not belong to a cluster");
     if (rc == BASE_OK)
         rc = parse_arguments(call, &r);
     if (rc == BASE_OK)
@@ -147,7 +149,8 @@ void nodei_show_recover(struct nodei_layout *l, struct base_slice json)
 {
     struct base_json_walk k;
     bool done = nodei_is_true(json, "done");
-    nodei_put(l, "These members live, and %s a new group:\n", done ? "are" : "would be");
+    nodei_put(l, "These members are up and %s the new metadata group:\n",
+              done ? "are" : "would be");
     show_members(l, base_json_member(json, "living"));
     nodei_put(l,
               "These nodes do not respond. They %s removed permanently; one that returns exits and "
@@ -155,8 +158,8 @@ void nodei_show_recover(struct nodei_layout *l, struct base_slice json)
               done ? "are" : "would be");
     show_members(l, base_json_member(json, "lost"));
     nodei_put(l,
-              "Lost with them:\n  changes of schema and members after epoch %.0f that only they "
-              "knew\n",
+              "Data lost with these nodes:\n"
+              "  schema and membership changes after epoch %.0f that only they had received\n",
               nodei_number(json, "epoch"));
     base_json_walk_begin(&k, base_json_member(json, "keyspaces"));
     while (nodei_next(l, &k)) {
@@ -167,9 +170,10 @@ void nodei_show_recover(struct nodei_layout *l, struct base_slice json)
         nodei_put(l, "  keyspace ");
         nodei_put_scalar(l, base_json_member(k.value, "name"));
         if (share > 0)
-            nodei_put(l, ": %.1f%% of its rows have no replica that lives", 100 * share);
+            nodei_put(l, ": %.1f%% of its rows have no live replica", 100 * share);
         if (levels.len > 2) {
-            nodei_put(l, "%s writes that only they had acknowledged, at ", share > 0 ? ";" : ":");
+            nodei_put(l, "%s writes that only these nodes had acknowledged, at ",
+                      share > 0 ? ";" : ":");
             nodei_put_scalar(l, levels);
         }
         nodei_put(l, "\n");

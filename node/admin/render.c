@@ -228,8 +228,8 @@ void nodei_show_info(struct nodei_layout *l, struct base_slice json)
                       log = base_json_member(json, "commitlog");
     if (!cache.len || !log.len) {
         if (l->rc == BASE_OK)
-            l->rc =
-                base_err_set(l->err, BASE_E_INVALID, "the answer lacks block_cache or commitlog");
+            l->rc = base_err_set(l->err, BASE_E_INVALID,
+                                 "invalid response: block_cache or commitlog is missing");
         return;
     }
     put_line(l, "ID", base_json_member(json, "id"));
@@ -263,7 +263,8 @@ void nodei_show_info(struct nodei_layout *l, struct base_slice json)
               nodei_number(log, "segments"), nodei_number(log, "records"),
               nodei_number(log, "syncs"));
     if (nodei_is_true(json, "disk_full"))
-        nodei_put(l, "%-23s: FULL; what needs space is tried again until there is some\n", "Disk");
+        nodei_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
+                  "Disk");
     if (nodei_is_true(json, "writes_stopped"))
         nodei_put(l, "%-23s: STOPPED after a failed write; see the log, fix the disk and restart\n",
                   "Writes");

@@ -120,7 +120,8 @@ static struct table table_of(struct nodei_layout *l, struct base_slice json)
 {
     struct table t = {.json = json, .nodes = base_json_member(json, "nodes")};
     if (t.nodes.len == 0 && l->rc == BASE_OK)
-        l->rc = base_err_set(l->err, BASE_E_INVALID, "the answer has no nodes");
+        l->rc =
+            base_err_set(l->err, BASE_E_INVALID, "invalid response: the list of nodes is missing");
     t.w = widths_of(l, t.nodes);
     t.effective =
         base_slice_equal(base_json_member(json, "ownership"), BASE_SLICE_LIT("\"effective\""));
@@ -136,10 +137,10 @@ static void put_left_out(struct nodei_layout *l, struct base_slice nodes)
         if (!nodei_is_true(node.value, "left_out"))
             continue;
         nodei_address_text(base_json_member(node.value, "address"), address, sizeof address);
-        nodei_put(
-            l,
-            "Note: repairs go on without %s: all its rows will be streamed again when it returns\n",
-            address);
+        nodei_put(l,
+                  "Note: %s is excluded from repair; all its rows will be streamed again when it "
+                  "returns\n",
+                  address);
     }
 }
 
@@ -154,8 +155,8 @@ static void put_down_leaving_members(struct nodei_layout *l, struct base_slice n
             continue;
         nodei_address_text(base_json_member(node.value, "address"), address, sizeof address);
         nodei_put(l,
-                  "Note: %s leaves, and is down: ranges with fewer than two other replicas wait "
-                  "for it. If it is permanently lost: removenode %s\n",
+                  "Note: %s is leaving but is down; ranges with fewer than two other replicas are "
+                  "waiting for it. If it is permanently lost, run `removenode %s`\n",
                   address, address);
     }
 }
@@ -202,8 +203,8 @@ static void put_degraded(struct nodei_layout *l, struct base_slice nodes)
 static void put_ownership_note(struct nodei_layout *l, struct base_slice json)
 {
     if (base_slice_equal(base_json_member(json, "ownership"), BASE_SLICE_LIT("\"unknown\"")))
-        nodei_put(l, "Note: keyspaces are not replicated alike, so that ownership has no one "
-                     "answer: name a keyspace\n");
+        nodei_put(l, "Note: effective ownership is not shown because the keyspaces have different "
+                     "replication settings; specify a keyspace\n");
 }
 
 static void put_repair_blockers(struct nodei_layout *l, struct base_slice json)
@@ -217,9 +218,9 @@ static void put_repair_blockers(struct nodei_layout *l, struct base_slice json)
         char address[128];
         nodei_address_text(base_json_member(member.value, "address"), address, sizeof address);
         nodei_put(l,
-                  "Note: deletions are kept until %s, down for %.0f s, has been repaired. If it "
-                  "stays away: repair --without %s; if it is permanently lost: removenode, or "
-                  "start a node with --replace\n",
+                  "Note: tombstones are kept until %s, down for %.0f s, has been repaired. If it "
+                  "will stay down, run `repair --without %s`; if it is permanently lost, run "
+                  "`removenode` or start a node with --replace\n",
                   address, nodei_number(member.value, "down_seconds"), address);
     }
 }
@@ -511,7 +512,7 @@ void nodei_show_netstats(struct nodei_layout *l, struct base_slice json)
     put_field(l, "Mode: ", base_json_member(json, "mode"));
     struct base_slice streams = base_json_member(json, "streams");
     if (nodei_number(streams, "ranges_left") > 0)
-        nodei_put(l, "Receiving %.0f ranges; %.0f have arrived, %s\n",
+        nodei_put(l, "Receiving %.0f ranges; %.0f already received, %s\n",
                   nodei_number(streams, "ranges_left"), nodei_number(streams, "ranges_received"),
                   nodei_size_text(nodei_number(streams, "bytes_received"), copied, sizeof copied));
     else if (nodei_number(streams, "ranges_moving") > 0)
@@ -587,8 +588,8 @@ void nodei_show_streamthroughput(struct nodei_layout *l, struct base_slice json)
     char size[32];
     double rate = nodei_number(json, "stream_bytes_per_second");
     nodei_put(l, "Current stream throughput: %s%s\n",
-              rate > 0 ? nodei_size_text(rate, size, sizeof size) : "no limit",
-              rate > 0 ? " a second" : "");
+              rate > 0 ? nodei_size_text(rate, size, sizeof size) : "unlimited",
+              rate > 0 ? "/s" : "");
 }
 
 /* Hinted handoff and drain commands. */
@@ -601,7 +602,7 @@ void nodei_show_handoff(struct nodei_layout *l, struct base_slice json)
               : nodei_is_true(json, "paused") ? "paused"
                                               : "running");
     if (nodei_number(json, "hints") > 0)
-        nodei_put(l, "%.0f hints are kept (%s)\n", nodei_number(json, "hints"),
+        nodei_put(l, "%.0f hints are pending (%s)\n", nodei_number(json, "hints"),
                   nodei_size_text(nodei_number(json, "hints_bytes"), size, sizeof size));
 }
 
@@ -632,9 +633,9 @@ void nodei_show_listpendinghints(struct nodei_layout *l, struct base_slice json)
 void nodei_show_drain(struct nodei_layout *l, struct base_slice json)
 {
     nodei_put(l, nodei_is_true(json, "idle")
-                     ? "drained: clients are refused, memtables are flushed\n"
-                     : "drained, but for requests that did not end: clients are refused, memtables "
-                       "are flushed\n");
+                     ? "drained: clients are rejected and memtables have been flushed\n"
+                     : "drained, but some requests did not finish: clients are rejected and "
+                       "memtables have been flushed\n");
 }
 
 void nodei_show_truncatehints(struct nodei_layout *l, struct base_slice json)

@@ -44,7 +44,7 @@ static int parse_number(struct nodei_admin *call, size_t i, int64_t *out)
     *out = strtoll(text, &end, 10);
     return *text && !*end && !errno
                ? BASE_OK
-               : base_err_set(call->err, BASE_E_INVALID, "%s wants a number, and \"%s\" is none",
+               : base_err_set(call->err, BASE_E_INVALID, "option %s requires a number, not \"%s\"",
                               call->args[i - 1], text);
 }
 
@@ -53,11 +53,11 @@ static int add_table(struct nodei_admin *call, struct repair_call *r, const char
     const struct base_table *table =
         base_schema_table(call->schema, r->repair.keyspace, base_slice_str(name));
     if (!table)
-        return base_err_set(call->err, BASE_E_NOTFOUND, "there is no table %.*s.%s",
+        return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%s does not exist",
                             BASE_SLICE_ARG(r->repair.keyspace), name);
     if (r->repair.table_count == TABLES_MAX)
-        return base_err_set(call->err, BASE_E_LIMIT, "more than %d tables: name the keyspace alone",
-                            TABLES_MAX);
+        return base_err_set(call->err, BASE_E_LIMIT,
+                            "too many tables (limit %d); specify only the keyspace", TABLES_MAX);
     r->tables[r->repair.table_count++] = table->id;
     r->repair.tables = r->tables;
     return BASE_OK;
@@ -67,9 +67,9 @@ static int add_table(struct nodei_admin *call, struct repair_call *r, const char
 static int add_dc(struct nodei_admin *call, struct repair_call *r, size_t at)
 {
     if (at >= call->arg_count)
-        return base_err_set(call->err, BASE_E_INVALID, "-dc DC: which data centre?");
+        return base_err_set(call->err, BASE_E_INVALID, "option -dc requires a data centre name");
     if (r->repair.dc_count == DCS_MAX)
-        return base_err_set(call->err, BASE_E_LIMIT, "more than %d data centres", DCS_MAX);
+        return base_err_set(call->err, BASE_E_LIMIT, "too many data centres (limit %d)", DCS_MAX);
     r->dcs[r->repair.dc_count++] = base_slice_str(call->args[at]);
     r->repair.dcs = r->dcs;
     return BASE_OK;
@@ -98,8 +98,8 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
             r->without = ++i < call->arg_count ? call->args[i] : "";
         else if (arg[0] == '-')
             rc = base_err_set(call->err, BASE_E_INVALID,
-                              "%s is no option here: -pr, -full, -seq, -dc DC, -local, -st TOKEN, "
-                              "-et TOKEN, --without HOST",
+                              "unknown option %s; valid options: -pr, -full, -seq, -dc DC, -local, "
+                              "-st TOKEN, -et TOKEN, --without HOST",
                               arg);
         else if (r->repair.keyspace.len)
             rc = add_table(call, r, arg);
@@ -109,7 +109,8 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
             rc = BASE_E_NOTFOUND;
     }
     if (rc == BASE_OK && r->repair.after >= r->repair.upto)
-        rc = base_err_set(call->err, BASE_E_INVALID, "no token is behind -st and up to -et");
+        rc =
+            base_err_set(call->err, BASE_E_INVALID, "empty token range: -st must be less than -et");
     return rc;
 }
 
@@ -152,7 +153,8 @@ int nodei_admin_repair(struct nodei_admin *call)
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     const struct repl_repair *repair = &r.repair;
     if (repair->outcome.rc != BASE_OK)
-        return base_err_set(call->err, repair->outcome.rc, "%llu of %llu ranges are repaired: %s",
+        return base_err_set(call->err, repair->outcome.rc,
+                            "repair stopped after %llu of %llu ranges: %s",
                             (unsigned long long)repair->ranges_done,
                             (unsigned long long)repair->ranges, repair->outcome.err.text);
     base_json_open_object(&call->json);

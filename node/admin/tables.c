@@ -27,7 +27,7 @@ static int one_table(struct nodei_admin *call, struct base_slice keyspace, struc
     const struct base_table *table = base_schema_table(call->schema, keyspace, name);
     struct lsm_table *stored = table ? lsm_table_find(call->node->store, table->id) : NULL;
     if (!stored)
-        return base_err_set(call->err, BASE_E_NOTFOUND, "there is no table %.*s.%.*s",
+        return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist",
                             BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
     return fn(call, table, stored, ctx);
 }

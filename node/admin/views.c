@@ -22,7 +22,7 @@ static const struct base_table *find_view(struct nodei_admin *call)
     const struct base_table *view = base_schema_table(call->schema, keyspace, name);
     if (view && view->view)
         return view;
-    (void)base_err_set(call->err, BASE_E_NOTFOUND, "there is no materialized view %.*s.%.*s",
+    (void)base_err_set(call->err, BASE_E_NOTFOUND, "materialized view %.*s.%.*s does not exist",
                        BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
     return NULL;
 }

@@ -261,7 +261,7 @@ int nodei_admin_netstats(struct nodei_admin *call)
         rc = nodei_on_loop(call->node, visit_peers, &peers, call->err);
     base_json_close_array(&peers.json);
     if (rc == BASE_OK && (rc = base_json_finish(&peers.json)) != BASE_OK)
-        base_err_set(call->err, rc, "the peers: %s", base_err_words(rc));
+        base_err_set(call->err, rc, "cannot encode the list of peers: %s", base_err_words(rc));
     if (rc == BASE_OK) {
         base_json_open_object(&call->json);
         nodei_admin_str(call, "mode", mode_of(&view, call->node->identity.host_id));
@@ -422,7 +422,8 @@ int nodei_admin_setstreamthroughput(struct nodei_admin *call)
     uint64_t rate = (uint64_t)mib << 20;
     if (*end || end == call->args[0] || call->args[0][0] == '-' || mib > UINT32_MAX)
         return base_err_set(call->err, BASE_E_INVALID,
-                            "\"%s\" is no number of MiB a second (0: no limit)", call->args[0]);
+                            "invalid throughput \"%s\": expected a number of MiB/s (0 = unlimited)",
+                            call->args[0]);
     int rc = nodei_on_loop(call->node, visit_set_rate, &rate, call->err);
     return rc == BASE_OK ? nodei_admin_getstreamthroughput(call) : rc;
 }
@@ -478,8 +479,8 @@ int nodei_admin_truncatehints(struct nodei_admin *call)
     struct truncation t = {.call = call};
     int rc = nodei_on_loop(call->node, visit_truncate, &t, call->err);
     if (rc == BASE_OK && t.unknown)
-        rc = base_err_set(call->err, BASE_E_NOTFOUND, "%s is no member of the cluster: see status",
-                          t.unknown);
+        rc = base_err_set(call->err, BASE_E_NOTFOUND,
+                          "%s is not a member of the cluster; see `ringlet status`", t.unknown);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);

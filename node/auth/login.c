@@ -93,7 +93,7 @@ static void on_password_hashed(struct nodei_hash *hash)
     struct nodei_login *login = l->login;
     if (hash->rc != BASE_OK) {
         abort_login(l, hash->rc,
-                    hash->rc == BASE_E_OVERLOADED ? "too many logins wait"
+                    hash->rc == BASE_E_OVERLOADED ? "too many pending logins"
                                                   : base_err_words(hash->rc));
     } else if (!l->role.exists) {
         reject_login(l, "the role does not exist");

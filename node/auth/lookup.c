@@ -94,7 +94,7 @@ static enum cql_answer lookup_take(struct nodei_lookup *lookup)
     if (rc == BASE_OK && !found && !lookup->is_conclusive &&
         strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,
-                          "too few replicas of system_auth live to know the role");
+                          "cannot look up the role: too few replicas of system_auth are up");
     else if (rc == BASE_E_NOTFOUND || /* a new cluster has no table yet */
              (lookup->asked == BASE_CL_ALL && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT)))
         rc = BASE_OK;

@@ -113,9 +113,10 @@ int nodei_principal_check(const struct nodei_principal *principal, enum nodei_ri
                             "role %s cannot act as a superuser while too few replicas of "
                             "system_auth respond; try again later, or use the node's token",
                             principal->role);
-    return base_err_set(err, BASE_E_UNAUTHORIZED,
-                        "role %s is no superuser; log in as one, or use the node's token",
-                        principal->role);
+    return base_err_set(
+        err, BASE_E_UNAUTHORIZED,
+        "role %s is not a superuser; log in as a superuser, or use the node's token",
+        principal->role);
 }
 
 /* Reading. */

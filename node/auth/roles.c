@@ -373,7 +373,7 @@ static void hash_done(struct nodei_hash *hash)
     struct role_op *op = BASE_CONTAINER(hash, struct role_op, hash);
     BASE_ASSERT(op->pending);
     if (hash->rc != BASE_OK)
-        (void)finish_op(op, base_err_set(&op->admin->err, hash->rc, "the password: %s",
+        (void)finish_op(op, base_err_set(&op->admin->err, hash->rc, "cannot hash the password: %s",
                                          base_err_words(hash->rc)));
     else
         (void)read_own_role(op);
@@ -438,11 +438,11 @@ static int take_option(struct role_op *op, const struct cql_property *p)
         return BASE_OK;
     return base_slice_equal(p->name, BASE_SLICE_LIT("options"))
                ? invalid(op, "CassandraRoleManager doesn't support OPTIONS")
-               : invalid(
-                     op,
-                     "ACCESS %s is not supported: roles reach all data centres, from everywhere",
-                     base_slice_equal(p->name, BASE_SLICE_LIT("access")) ? "TO DATACENTERS"
-                                                                         : "FROM CIDRS");
+               : invalid(op,
+                         "ACCESS %s is not supported: every role can access all data centres from "
+                         "any address",
+                         base_slice_equal(p->name, BASE_SLICE_LIT("access")) ? "TO DATACENTERS"
+                                                                             : "FROM CIDRS");
 }
 
 static int take_statement(struct role_op *op)
@@ -452,7 +452,8 @@ static int take_statement(struct role_op *op)
     if (name.len == 0)
         return invalid(op, "Role name can't be an empty string");
     if (name.len > NODEI_ROLE_LEN_MAX || memchr(name.data, 0, name.len))
-        return invalid(op, "a role's name has at most %d bytes, and none that is 0",
+        return invalid(op,
+                       "a role name must be at most %d bytes long and must not contain a NUL byte",
                        NODEI_ROLE_LEN_MAX);
     memcpy(op->name, name.data, name.len);
     for (const struct cql_property *p = s->properties; p;

@@ -104,8 +104,8 @@ static void report_trust(enum nodei_listener listener, const struct net_tls_stat
 {
     if (listener == NODEI_LISTENER_INTERNODE && status->is_untrusted)
         base_degraded_add(report, BASE_DEGRADED_CERTIFICATE_INVALID,
-                          "%s TLS: the CA file does not vouch for this node's certificate, so "
-                          "nodes with the same file reject it (%s)",
+                          "%s TLS: this node's certificate is not trusted by the CA file, so nodes "
+                          "with the same file reject it (%s)",
                           nodei_listener_names[listener], status->files[NET_TLS_CA].path);
 }
 

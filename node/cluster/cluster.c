@@ -396,9 +396,9 @@ static int start_thread(struct nodei_cluster *cluster, struct base_err *err)
     int rc = nodei_thread_start(&cluster->thread, "ringlet-loop", STACK_SIZE, run_loop, cluster);
     cluster->thread_started = rc == 0;
     pthread_mutex_unlock(&cluster->mutex);
-    return rc == 0
-               ? BASE_OK
-               : base_err_set(err, BASE_E_NOMEM, "start the cluster's thread: %s", strerror(rc));
+    return rc == 0 ? BASE_OK
+                   : base_err_set(err, BASE_E_NOMEM, "cannot start the cluster thread: %s",
+                                  strerror(rc));
 }
 
 struct on_loop {
@@ -425,7 +425,7 @@ int nodei_on_loop(struct node *node, void (*fn)(void *ctx, struct repl *repl), v
 {
     struct nodei_cluster *cluster = node->cluster;
     if (!cluster || !cluster->thread_started)
-        return base_err_set(err, BASE_E_CLOSED, "this node is in no cluster");
+        return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
     if (pthread_equal(pthread_self(), cluster->thread)) {
         fn(ctx, cluster->repl);
         return BASE_OK;
@@ -447,17 +447,18 @@ static int check_listener(struct nodei_cluster *cluster, struct base_err *err)
     bool tls = s->internode_encryption && s->internode_client_auth;
     if (s->internode_encryption && (!s->internode_certificate[0] || !s->internode_key[0]))
         return base_err_set(err, BASE_E_CONFIG,
-                            "internode_encryption needs server_encryption_options.certificate and "
-                            ".key (PEM files)");
+                            "internode_encryption requires server_encryption_options.certificate "
+                            "and .key (PEM files)");
     if (tls && !s->internode_ca[0])
-        return base_err_set(err, BASE_E_CONFIG,
-                            "require_client_auth needs server_encryption_options.ca (a PEM file)");
+        return base_err_set(
+            err, BASE_E_CONFIG,
+            "require_client_auth requires server_encryption_options.ca (a PEM file)");
     if (net_address_is_loopback(cluster->host) || cluster->secrets.known.len[0] || tls)
         return BASE_OK;
     return base_err_set(err, BASE_E_CONFIG,
-                        "listen on %s: beyond loopback a node needs a cluster secret "
-                        "(cluster_secret_file) or mutual TLS "
-                        "(server_encryption_options with require_client_auth: true)",
+                        "cannot listen on %s: a non-loopback address requires a cluster secret "
+                        "(cluster_secret_file) or mutual TLS (server_encryption_options with "
+                        "require_client_auth: true)",
                         cluster->host);
 }
 
@@ -516,7 +517,8 @@ static int open_listener(struct nodei_cluster *cluster, struct base_err *err)
              shown, cluster->port);
     if (strcmp(shown, "0.0.0.0") == 0 || strcmp(shown, "::") == 0)
         return base_err_set(err, BASE_E_CONFIG,
-                            "listen on %s: peers cannot reach a node there; set broadcast_address",
+                            "cannot listen on %s: peers cannot connect to a wildcard address; set "
+                            "broadcast_address",
                             shown);
     return BASE_OK;
 }
@@ -683,8 +685,8 @@ static void announce_token(struct nodei_cluster *cluster)
         net_token_announce(cluster->host, cluster->port, cluster->node->dir, &err) == BASE_OK;
     if (!cluster->announced)
         base_logf(cluster->node->log, BASE_LOG_WARN,
-                  "commands for this node need --secret-file %s/token, for its place is not "
-                  "recorded: %s",
+                  "commands for this node require --secret-file %s/token, because the token's "
+                  "location could not be recorded: %s",
                   cluster->node->dir, err.text);
 }
 

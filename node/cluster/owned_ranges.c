@@ -60,5 +60,5 @@ void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *
     for (size_t i = 0; i < schema->keyspace_count; i++)
         update_keyspace_ranges(store, *host_id, &schema->keyspaces[i], ring);
     if (ring->moves_count == 0 && ring->fence && lsm_schedule_cleanup(store, &err) != BASE_OK)
-        base_logf(log, BASE_LOG_WARN, "cleanup: %s", err.text);
+        base_logf(log, BASE_LOG_WARN, "cannot schedule cleanup: %s", err.text);
 }

@@ -50,8 +50,8 @@ static void look(struct net_timer *timer)
     if (rc != BASE_E_IO && rc != BASE_E_NOMEM) /* possibly transient: the next check retries */
         s->stamp = stamp;
     if (rc != BASE_OK) {
-        base_logf(cluster->node->log, BASE_LOG_WARN, "the cluster secret stays as it was: %s",
-                  err.text);
+        base_logf(cluster->node->log, BASE_LOG_WARN,
+                  "cannot reload the cluster secret, keeping the current one: %s", err.text);
         return;
     }
     bool ends = is_any_removed(&s->known, &fresh);
@@ -59,8 +59,8 @@ static void look(struct net_timer *timer)
     explicit_bzero(&fresh, sizeof fresh);
     if (ends)
         net_internode_end_sessions(cluster->internode);
-    base_logf(cluster->node->log, BASE_LOG_INFO, "the cluster secret was read again: %s",
-              s->known.len[1] ? "another one is taken, too" : "no other is taken");
+    base_logf(cluster->node->log, BASE_LOG_INFO, "reloaded the cluster secret: %s",
+              s->known.len[1] ? "a second secret is also accepted" : "no other secret is accepted");
 }
 
 void nodei_secrets_watch(struct nodei_cluster *cluster)

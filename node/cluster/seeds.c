@@ -124,7 +124,7 @@ static int parse_seeds(const struct nodei_settings *settings, struct base_arena 
             .port = (uint16_t)(settings->storage_port ? settings->storage_port : 7000)};
         const size_t len = strcspn(text, ", ");
         if (len >= sizeof entry)
-            return base_err_set(err, BASE_E_CONFIG, "seeds: \"%s\" holds too long an address",
+            return base_err_set(err, BASE_E_CONFIG, "seeds: an address in \"%s\" is too long",
                                 text);
         memcpy(entry, text, len);
         entry[len] = 0;

@@ -237,7 +237,7 @@ static void execute_read(struct node *node, struct node_session *session,
     nodei_enter(session);
     struct lsm_table *table = lsm_table_find(node->store, op->cmd->table_id);
     if (!table) {
-        op->rc = base_err_set(&op->err, BASE_E_NOTFOUND, "there is no such table here");
+        op->rc = base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
         *spare = reuse;
     } else if (op->salvage) {
         op->rc = lsm_read_salvaged(table, op->cmd, reuse, &source, &op->err);
@@ -287,8 +287,9 @@ static void count(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter(worker->writer.session);
     struct lsm_table *table = lsm_table_find(worker->work->node->store, op->cmd->table_id);
-    op->rc = table ? lsm_index_counts(table, op->cmd, op->counts, &op->err)
-                   : base_err_set(&op->err, BASE_E_NOTFOUND, "there is no such table here");
+    op->rc = table
+                 ? lsm_index_counts(table, op->cmd, op->counts, &op->err)
+                 : base_err_set(&op->err, BASE_E_NOTFOUND, "the table does not exist on this node");
     nodei_leave(worker->writer.session);
 }
 
@@ -312,7 +313,7 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
     if (op->kind == REPL_STORE_WRITE && !op->is_streamed)
         return run_writes(&worker->writer, op);
     if (atomic_load_explicit(&op->unwanted, memory_order_relaxed))
-        op->rc = base_err_set(&op->err, BASE_E_CLOSED, "nobody wants the result any more");
+        op->rc = base_err_set(&op->err, BASE_E_CLOSED, "the request was cancelled");
     else if (op->kind == REPL_STORE_READ)
         execute_read(worker->work->node, worker->writer.session, &worker->spare, op);
     else if (op->kind == REPL_STORE_SYNC)
@@ -487,7 +488,7 @@ static bool submit_to_stage(struct nodei_work *work, enum nodei_work_lane lane,
 
 static int no_thread(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_NOMEM, "no thread for the store could be started");
+    return base_err_set(err, BASE_E_NOMEM, "cannot start a store thread");
 }
 
 /* Writes of the current loop iteration. */
@@ -623,7 +624,7 @@ static enum repl_answer submit_meta(struct repl_meta *meta, struct repl_meta_op 
         worker->meta_head = NULL;
         worker->meta_end = &worker->meta_head;
         worker->active--;
-        op->rc = base_err_set(&op->err, BASE_E_NOMEM, "no thread for the catalog could be started");
+        op->rc = base_err_set(&op->err, BASE_E_NOMEM, "cannot start the catalog thread");
         answer = REPL_DONE;
     } else {
         work->pending++;
@@ -680,7 +681,7 @@ int nodei_work_open(struct nodei_work *work, struct node *node, struct net_loop 
 void nodei_work_get_stats(struct nodei_work *work, enum nodei_work_lane lane,
                           struct nodei_stage_stats *out)
 {
-    _Static_assert(NODEI_WORK_LANES == NODEI_STAGES, "a stage a lane");
+    _Static_assert(NODEI_WORK_LANES == NODEI_STAGES, "each lane must have one stage");
     out->name = lanes[lane].stage;
     if (!work->loop) /* not opened, as on a coordinator-only node */
         return;

@@ -27,12 +27,12 @@ const char *nodei_cluster_address(const struct node *node)
 int nodei_cluster_ready(struct node *node, struct base_err *err)
 {
     static const char *const words[] = {
-        [REPL_STARTING] = "looking for the cluster",
+        [REPL_STARTING] = "discovering the cluster",
         [REPL_JOINING] = "joining",
         [REPL_MEMBER] = "a member",
-        [REPL_REFUSED] = "refused by the cluster",
+        [REPL_REFUSED] = "rejected by the cluster",
         [REPL_DRAINED] = "drained",
-        [REPL_LEFT] = "no member any more",
+        [REPL_LEFT] = "no longer a member",
     };
     int stage = node->cluster ? atomic_load(&node->cluster->stage) : REPL_MEMBER;
     if (!atomic_load(&node->backend)) /* the listener opens shortly before the backend is set */

@@ -73,7 +73,7 @@ static const struct rule {
     {"initial_token", "", "", "tokens are allocated by the cluster"},
     {"default_keyspace_rf", "1", "", "a keyspace has no default replication factor other than 1"},
     {"hinted_handoff_disabled_datacenters", "", "",
-     "hinted handoff cannot be disabled for single data centres"},
+     "hinted handoff cannot be disabled for individual data centres"},
     {"disk_failure_policy", "ignore best_effort", "stop",
      "a node keeps running after a disk error and reports it"},
     {"commit_failure_policy", "stop_commit ignore", "stop",
@@ -132,7 +132,7 @@ static const struct rule {
     {"max_hints_size_per_host", "0B 0KiB 0MiB 0GiB 0", "",
      "max_hints_size limits the hints for all hosts together"},
     {"min_free_space_per_drive", "0B 0KiB 0MiB 0GiB 0", "50MiB",
-     "compaction keeps no disk space free"},
+     "compaction does not reserve free disk space"},
     /* Ignored options. Certificates are PEM files, and TLS does not start without them. */
     {.names =
          "*.algorithm *.certificate_validity_warn_threshold *.keystore *.keystore_password "
@@ -382,7 +382,8 @@ void nodei_log_unimplemented_options(struct base_log *log, const struct nodei_se
         size_t len = strlen(at);
         while (len > LINE_LEN_MAX || (at[len] && at[len] != ' '))
             len--;
-        base_logf(log, BASE_LOG_INFO, "options of cassandra.yaml without a meaning here: %.*s",
+        base_logf(log, BASE_LOG_INFO,
+                  "ignoring cassandra.yaml options that do not apply to Ringlet: %.*s",
                   (int)(len - (at[len] == ' ')), at); /* without the comma */
         at += len + (at[len] == ' ');
     }

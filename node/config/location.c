@@ -32,7 +32,7 @@ static const struct number_option {
 
 static int reject(const struct node_location *location, const char *problem, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_INVALID, "invalid cluster URL: %s; write %s", problem,
+    return base_err_set(err, BASE_E_INVALID, "invalid cluster URL: %s; expected %s", problem,
                         location->protocol == NODE_PROTOCOL_NATIVE
                             ? "cassandra://[USER@]HOST[:PORT],…[?dc=NAME&tls=1&protocol=4&"
                               "timeout=MS&speculative=MS&dc_failover=N]"
@@ -109,7 +109,7 @@ static int add_endpoint(struct node_location *out, const struct scheme *scheme,
     char address[128];
     const struct scheme *repeated = cut_scheme(&text);
     if (repeated && repeated != scheme)
-        return reject(out, "it mixes schemes, but the nodes of a cluster use only one", err);
+        return reject(out, "all hosts must use the same scheme", err);
     if (out->endpoint_count == NODE_LOCATION_ENDPOINTS_MAX)
         return reject(out, "it has too many hosts", err);
     while (text.len && text.data[text.len - 1] == '/')
@@ -146,7 +146,7 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
         }
     }
     if (rc == BASE_OK && out->endpoint_count == 0)
-        return reject(out, "it names no host", err);
+        return reject(out, "it specifies no host", err);
     return rc;
 }
 
@@ -223,7 +223,7 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
     memset(out, 0, sizeof *out);
     const struct scheme *scheme = node_is_url(text) ? cut_scheme(&text) : &schemes[0];
     if (!scheme)
-        return reject(out, "the scheme is none of http://, https:// and cassandra://", err);
+        return reject(out, "the scheme must be http://, https:// or cassandra://", err);
     out->protocol = scheme->protocol;
     out->tls = scheme->tls;
     for (size_t i = 0; i < text.len; i++)
@@ -234,7 +234,7 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
         struct base_slice value = cut(&text, '&');
         const struct base_slice name = cut(&value, '=');
         if (!set_option(out, name, value))
-            rc = reject(out, "an option is unknown or has no valid value", err);
+            rc = reject(out, "an option is unknown or has an invalid value", err);
     }
     return rc == BASE_OK ? format_url(out, scheme, err) : rc;
 }

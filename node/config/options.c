@@ -135,8 +135,8 @@ static int set_text(struct nodei_settings *settings, const struct nodei_option *
     if (len == 0 && o->value[0]) /* only options with an empty default may be empty */
         return base_err_set(err, BASE_E_CONFIG, "%s is empty", o->name);
     if (o->words && strcmp(value, o->words[0]) != 0 && strcmp(value, o->words[1]) != 0)
-        return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is none of: %s, %s", o->name, value,
-                            o->words[0], o->words[1]);
+        return base_err_set(err, BASE_E_CONFIG, "%s: invalid value \"%s\"; expected one of: %s, %s",
+                            o->name, value, o->words[0], o->words[1]);
     if (len >= o->size)
         return base_err_set(err, BASE_E_CONFIG, "%s is longer than %zu bytes", o->name,
                             o->size - 1);
@@ -154,8 +154,8 @@ static int find_word(const struct nodei_option *o, struct base_slice word, uint6
         size_t at = strlen(all);
         snprintf(all + at, sizeof all - at, "%s%s", at ? ", " : "", o->words[*index]);
     }
-    return base_err_set(err, BASE_E_CONFIG, "%s: \"%.*s\" is none of: %s", o->name,
-                        BASE_SLICE_ARG(word), all);
+    return base_err_set(err, BASE_E_CONFIG, "%s: invalid value \"%.*s\"; expected one of: %s",
+                        o->name, BASE_SLICE_ARG(word), all);
 }
 
 static int set_word(struct nodei_settings *settings, const struct nodei_option *o,
@@ -194,7 +194,8 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
     static const char *const shapes[] = {
         [NODEI_KIND_NUMBER] = "a whole number",
         [NODEI_KIND_SIZE] = "a whole number with B, KiB, MiB, GiB or TiB, like 64MiB",
-        [NODEI_KIND_RATE] = "a whole number with KiB/s, MiB/s or GiB/s, like 64MiB/s (0: no limit)",
+        [NODEI_KIND_RATE] =
+            "a whole number with KiB/s, MiB/s or GiB/s, like 64MiB/s (0 = unlimited)",
         [NODEI_KIND_DURATION] = "a whole number with us, ms, s, m, h or d, like 10ms",
     };
     const struct unit *units = o->kind == NODEI_KIND_NUMBER     ? none
@@ -210,8 +211,9 @@ static int set_number(struct nodei_settings *settings, const struct nodei_option
         char min[32], max[32];
         print_number(o, o->min, min, sizeof min);
         print_number(o, o->max, max, sizeof max);
-        return base_err_set(err, BASE_E_CONFIG, "%s: \"%s\" is out of range: from %s to %s",
-                            o->name, value, min, max);
+        return base_err_set(err, BASE_E_CONFIG,
+                            "%s: \"%s\" is out of range; must be between %s and %s", o->name, value,
+                            min, max);
     }
     number_put(settings, o, n);
     return BASE_OK;
@@ -225,8 +227,8 @@ static int report_unknown_option(const char *name, struct base_err *err)
         if (nodei_options[i].alias)
             base_nearest_offer(&nearest, base_slice_str(nodei_options[i].alias));
     }
-    return base_err_set(err, BASE_E_CONFIG, "there is no option \"%s\"%s%.*s", name,
-                        nearest.found.len ? "; the nearest is " : "",
+    return base_err_set(err, BASE_E_CONFIG, "unknown option \"%s\"%s%.*s", name,
+                        nearest.found.len ? "; the closest match is " : "",
                         BASE_SLICE_ARG(nearest.found));
 }
 
@@ -376,7 +378,7 @@ int nodei_settings_check_equal(const struct nodei_settings *open,
         nodei_option_print(wanted, &nodei_options[i], b, sizeof b);
         if (strcmp(a, b) != 0)
             return base_err_set(err, BASE_E_CONFIG,
-                                "it is open already in this process with %s = %s, not %s",
+                                "already open in this process with %s = %s, not %s",
                                 nodei_options[i].name, a, b);
     }
     return BASE_OK;

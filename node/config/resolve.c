@@ -90,7 +90,7 @@ int nodei_settings_resolve(const struct node_config *config, const struct nodei_
         settings->transaction_size_max = CLUSTER_TRANSACTION_MAX;
     nodei_settings_finish(settings);
     if (sources)
-        note_source(sources, settings, "follows from others");
+        note_source(sources, settings, "derived");
     return rc;
 }
 

@@ -35,7 +35,7 @@ static int next(struct file *f, struct base_err *err)
     if (!yaml_parser_parse(&f->parser, &f->event))
         return base_err_set(err, BASE_E_CONFIG, "%s line %zu: %s", f->path,
                             f->parser.problem_mark.line + 1,
-                            f->parser.problem ? f->parser.problem : "cannot be read");
+                            f->parser.problem ? f->parser.problem : "cannot parse YAML");
     f->has_event = true;
     return BASE_OK;
 }
@@ -61,7 +61,7 @@ static int read_scalar(struct file *f, struct nodei_settings *settings, const ch
     size_t line = f->event.start_mark.line + 1;
     int rc;
     if (!scalar(f))
-        return fail(f, err, "a value holds a NUL");
+        return fail(f, err, "value contains a NUL byte");
     if (nodei_is_unimplemented_option(name))
         rc = nodei_check_unimplemented_option(settings, name, is_null(f) ? "" : scalar(f), err);
     else
@@ -100,7 +100,7 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
 {
     int rc = BASE_OK;
     if (depth > DEPTH_MAX)
-        return fail(f, err, "too deep");
+        return fail(f, err, "options are nested too deeply");
     const bool is_unimplemented = nodei_is_unimplemented_option(name);
     switch (f->event.type) {
     case YAML_SCALAR_EVENT:
@@ -116,7 +116,7 @@ static int read_value(struct file *f, struct nodei_settings *settings, const cha
                 return rc;
             if (f->event.type == YAML_SCALAR_EVENT && !is_unimplemented) {
                 char text[256];
-                snprintf(text, sizeof text, "option \"%s\" takes one plain value", name);
+                snprintf(text, sizeof text, "option \"%s\" requires a single plain value", name);
                 return fail(f, err, text);
             }
             rc = read_value(f, settings, name, depth + 1, err);

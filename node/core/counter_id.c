@@ -77,7 +77,7 @@ int nodei_counter_id_open(struct node *node, struct base_err *err)
         c->is_kept = memcmp(expected, value.data, VALUE_LEN) == 0;
         if (!c->is_kept)
             base_logf(node->log, BASE_LOG_INFO,
-                      "counters go on under a new id: this start follows no clean stop");
+                      "counters will use a new id because the node did not shut down cleanly");
     }
     base_buf_fini(&value);
     if (!c->is_kept)
@@ -98,5 +98,6 @@ void nodei_counter_id_close(struct node *node)
     put_value(node, value);
     if (cat_local_put(node->catalog, COUNTER_HOST, base_slice(value, sizeof value), &err) !=
         BASE_OK)
-        base_logf(node->log, BASE_LOG_WARN, "counters will go on under a new id: %s", err.text);
+        base_logf(node->log, BASE_LOG_WARN,
+                  "cannot save the counter id, so the next start will use a new one: %s", err.text);
 }

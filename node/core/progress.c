@@ -57,7 +57,7 @@ int nodei_progress_check_catalog(const struct node *node, struct base_err *err)
         return BASE_OK;
     if (!base_uuid_equal(progress.host_id, node->identity.host_id))
         return base_err_set(err, BASE_E_CORRUPT,
-                            "catalog/data.mdb belongs to another node than store/, and nothing was "
+                            "catalog/data.mdb and store/ belong to different nodes; nothing was "
                             "changed: " NODEI_CATALOG_REMEDY);
     int rc = cat_schema_load(node->catalog, &schema, err);
     if (rc != BASE_OK)
@@ -66,11 +66,10 @@ int nodei_progress_check_catalog(const struct node *node, struct base_err *err)
     base_schema_release(schema);
     if (epoch >= progress.epoch)
         return BASE_OK;
-    return base_err_set(
-        err, BASE_E_CORRUPT,
-        "catalog/data.mdb (epoch %llu) is older than store/ (epoch %llu): it is "
-        "corrupt or an earlier copy, and nothing was changed: " NODEI_CATALOG_REMEDY,
-        (unsigned long long)epoch, (unsigned long long)progress.epoch);
+    return base_err_set(err, BASE_E_CORRUPT,
+                        "catalog/data.mdb (epoch %llu) is older than store/ (epoch %llu): it is "
+                        "corrupt or an earlier copy; nothing was changed: " NODEI_CATALOG_REMEDY,
+                        (unsigned long long)epoch, (unsigned long long)progress.epoch);
 }
 
 static int write_progress(const struct node *node, uint64_t epoch, uint64_t log_end,

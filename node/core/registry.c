@@ -107,7 +107,8 @@ static int identify_directory(const struct node_config *config, char dir[NODEI_P
                               struct stat *st, struct base_err *err)
 {
     if (!config->dir || !config->dir[0])
-        return base_err_set(err, BASE_E_CONFIG, "open a node: no data directory was named");
+        return base_err_set(err, BASE_E_CONFIG,
+                            "cannot open a node: no data directory was specified");
     if (config->read_only && lstat(config->dir, st) != 0 && errno == ENOENT)
         return base_err_set(err, BASE_E_READONLY,
                             "data directory %s does not exist, and a read-only connection cannot "

@@ -182,7 +182,7 @@ static void drop_table(struct node *node, struct base_uuid id)
     struct lsm_table *stored = lsm_table_find(node->store, id);
     if (stored && lsm_table_drop(node->store, stored, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,
-                  "files of a dropped table stay until the next start: %s", err.text);
+                  "cannot delete the files of a dropped table until the next start: %s", err.text);
 }
 
 /* Opens an internal table, such as those for hints and the batchlog. These belong to no keyspace,
@@ -340,10 +340,10 @@ static int recover_truncations(struct node *node, struct base_err *err)
     if (rc == BASE_OK)
         rc = has_last_entry(node, &there, err);
     if (rc != BASE_OK || !there)
-        return rc == BASE_OK ? rc : base_err_wrap(err, rc, "read the schema's state");
+        return rc == BASE_OK ? rc : base_err_wrap(err, rc, "read the schema state");
     rc = cat_local_get_i64(node->catalog, TRUNCATED_EPOCH, &truncated, err);
     if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
-        return base_err_wrap(err, rc, "read the schema's state");
+        return base_err_wrap(err, rc, "read the schema state");
     base_err_clear(err);
     if (is_applied || truncated >= (int64_t)epoch)
         return BASE_OK;
@@ -359,9 +359,9 @@ static int recover_truncations(struct node *node, struct base_err *err)
         rc = truncate_table(node, node->schema, change.table_id, epoch, err);
     base_arena_fini(&arena);
     base_buf_fini(&bytes);
-    return rc == BASE_OK
-               ? BASE_OK
-               : base_err_wrap(err, rc, "the last schema change, %llu", (unsigned long long)epoch);
+    return rc == BASE_OK ? BASE_OK
+                         : base_err_wrap(err, rc, "recover the last schema change (epoch %llu)",
+                                         (unsigned long long)epoch);
 }
 
 /* Repeats a deferred truncation, if there is one. The caller holds ddl_mutex. */
@@ -401,7 +401,7 @@ static void defer_truncation(struct node *node, const struct base_err *cause)
 {
     base_logf(node->log, BASE_LOG_WARN,
               "a TRUNCATE cannot be completed and is retried every second; until then its tables "
-              "are empty and refuse writes, and the schema cannot change (%s)",
+              "are empty and reject writes, and the schema cannot change (%s)",
               base_err_text(cause));
     atomic_store(&node->has_unfinished_truncation, true);
     if (node->is_truncation_posted)
@@ -578,10 +578,11 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
     } else if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
         defer_truncation(node, err);
         base_err_wrap(err, rc,
-                      "the TRUNCATE has taken effect, but the table refuses writes until the store "
+                      "the TRUNCATE has taken effect, but the table rejects writes until the store "
                       "can record it, which is retried every second");
     } else {
-        base_err_wrap(err, rc, "the change is recorded but not complete; repeat it");
+        base_err_wrap(err, rc,
+                      "the schema change was recorded but not completed; run the statement again");
     }
     nodei_schema_publish(node, base_schema_acquire(after));
     if (drops || new_view) /* writers unaware of a new view must finish before it is built */
@@ -701,7 +702,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     base_buf_init(&ring, NODEI_CHANGE_SIZE_MAX);
     int rc = ring_state_encode(op->ring_after, &ring);
     if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "members: %s", base_err_words(rc));
+        rc = base_err_set(err, rc, "cannot encode the cluster membership: %s", base_err_words(rc));
     pthread_mutex_lock(&node->ddl_mutex);
     const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
     struct base_schema *before = base_schema_acquire(node->schema);

@@ -89,7 +89,8 @@ static void renew_durable_limit(struct node *node)
     const int64_t limit = base_timestamp_reserve_durable(atomic_load(&t->short_us), before);
     if (limit != before && cat_local_put_i64(node->catalog, FLOOR_NAME, limit, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,
-                  "timestamps may repeat if this machine crashes and the clock goes back: %s",
+                  "cannot save the timestamp limit; timestamps may repeat if this machine crashes "
+                  "and the clock goes back: %s",
                   err.text);
     atomic_store(&t->durable_us, limit);
     pthread_mutex_unlock(&t->durable_mutex);
@@ -152,8 +153,8 @@ static void resume(struct node *node, struct base_timestamp_limits limits)
         explain_wait(node, start.wait_us);
     else if (start.last_us > wall_us + 1000000)
         base_logf(node->log, BASE_LOG_WARN,
-                  "write timestamps go on %lld s ahead of the clock: it was ahead when this node "
-                  "ran before",
+                  "write timestamps continue %lld s ahead of the clock, because the clock was "
+                  "ahead during a previous run",
                   (long long)((start.last_us - wall_us) / 1000000));
     while (wait_us && nanosleep(&left, &left) != 0 && errno == EINTR)
         continue;

@@ -40,9 +40,9 @@ int nodei_versions_check(struct node *node, struct base_err *err)
             node->identity.format_version = own;
         return BASE_OK;
     }
-    return base_err_set(err, BASE_E_VERSION,
-                        "this directory is in use by a later Ringlet (version %u of its forms; "
-                        "ringlet %s knows up to %u): start the later one again; nothing was "
-                        "changed",
-                        version > own ? version : own + 1, PACKAGE_VERSION, own);
+    return base_err_set(
+        err, BASE_E_VERSION,
+        "this data directory requires a newer Ringlet release (format version %u; ringlet %s "
+        "supports up to %u); nothing was changed; start the newer release again",
+        version > own ? version : own + 1, PACKAGE_VERSION, own);
 }

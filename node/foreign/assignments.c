@@ -69,7 +69,7 @@ static int put_field(struct assigning *a, const struct base_column *column)
     struct nodei_assignment *out = begin(a, column);
     uint16_t field;
     if (!base_path_get_field(a->cell.path, &field) || field >= column->type->param_count)
-        return base_err_set(a->err, BASE_E_STALE, "a type was altered meanwhile");
+        return base_err_set(a->err, BASE_E_STALE, "a type was altered concurrently");
     out->how = NODEI_FIELD;
     out->element = column->type->field_names[field];
     next(a);
@@ -101,7 +101,7 @@ static int classify_element(const struct assigning *a, const struct base_column 
     if (rc != BASE_OK)
         return rc;
     if (bytes.len != sizeof place.b)
-        return base_err_set(a->err, BASE_E_CORRUPT, "write: a damaged list");
+        return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed list");
     memcpy(place.b, bytes.data, sizeof place.b);
     *ticks = base_list_position_ticks(place);
     const bool is_last = *ticks >= BASE_LIST_MIDDLE_TICKS;
@@ -196,8 +196,8 @@ static int put_item(struct assigning *a, const struct base_column *column)
         break;
     }
     return base_err_set(a->err, BASE_E_INVALID,
-                        "%.*s: an element that this transaction put into the list cannot be "
-                        "changed in it: commit first, or set the list whole",
+                        "%.*s: cannot change a list element that was added in the same "
+                        "transaction; commit first, or set the whole list",
                         BASE_SLICE_ARG(column->name));
 }
 
@@ -292,7 +292,7 @@ static int put_counter(struct assigning *a, const struct base_column *column)
     if (!bytes)
         return no_memory(a);
     if (!out->is_null && !base_counter_total(a->cell.value, &total))
-        return base_err_set(a->err, BASE_E_CORRUPT, "write: a damaged counter");
+        return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed counter");
     if (!out->is_null)
         base_put_be64(bytes, (uint64_t)total);
     out->how = NODEI_APPEND;
@@ -319,7 +319,7 @@ int nodei_assignments(struct base_arena *arena, const struct base_table *table,
     while (rc == BASE_OK && a.more > 0) {
         const struct base_column *column = base_table_column_by_id(table, a.cell.column);
         if (!column)
-            return base_err_set(err, BASE_E_STALE, "a column was dropped meanwhile");
+            return base_err_set(err, BASE_E_STALE, "a column was dropped concurrently");
         if (a.cell.flags & BASE_CELL_COMPLEX_DELETION) {
             rc = replace_collection(&a, column);
         } else if (base_type_is_multicell(column->type)) {

@@ -27,8 +27,11 @@ static int put_change(const struct base_change *change, struct base_buf *out, st
     else if (change->kind == BASE_CHANGE_TABLE_CREATE)
         rc = cql_describe_table(change->table_new, out);
     else
-        return base_err_set(err, BASE_E_INVALID, "this change is for the cluster's own CQL");
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "a change: %s", base_err_words(rc));
+        return base_err_set(err, BASE_E_INVALID,
+                            "this schema change must be sent to the cluster as a CQL statement");
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "cannot format the schema change as CQL: %s",
+                                        base_err_words(rc));
 }
 
 static int change_schema(struct node *node, const struct base_change *change, struct base_err *err)

@@ -30,11 +30,13 @@ static int add_remedy(const struct nodei_foreign *f, int rc, struct base_err *er
 {
     const char *text = base_err_message(err, rc);
     const char *advice =
-        strstr(text, "TLS: it wants") ? "give ours by 'cert=PATH' and 'key=PATH'"
-        : strstr(text, "TLS: ")       ? "'cacert=PATH' is the authority that vouches for the nodes"
-        : f->location->user[0] ? "the password is the first line of 'secret_file=PATH', else "
-                                 "RINGLET_PASSWORD"
-                               : "write cassandra://USER@HOST, and give the password by "
+        strstr(text, "TLS: the server requires")
+            ? "specify a client certificate with 'cert=PATH' and 'key=PATH'"
+        : strstr(text, "TLS: ")
+            ? "specify the CA that signed the nodes' certificates with 'cacert=PATH'"
+        : f->location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
+                                 "or else from RINGLET_PASSWORD"
+                               : "use cassandra://USER@HOST, and supply the password with "
                                  "'secret_file=PATH' or in RINGLET_PASSWORD";
     size_t len = strlen(text);
     while (len && strchr(". ", text[len - 1]))
@@ -139,7 +141,7 @@ static int open_connection(struct nodei_foreign *f, size_t host, const struct no
 {
     struct nodei_connection *conn = calloc(1, sizeof *conn);
     if (!conn)
-        return base_err_no_memory(err, "a connection");
+        return base_err_no_memory(err, "connection");
     pthread_mutex_lock(&f->pool.mutex);
     struct driver_host *its = &f->cluster.hosts[host];
     const uint16_t port = its->port;
@@ -244,8 +246,8 @@ static int read_password(struct nodei_foreign *f, struct base_err *err)
         return BASE_OK;
     if (!path[0] && !f->node->uses_environment)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
-                            "no password was given for this destination, and a stored table "
-                            "definition does not get RINGLET_PASSWORD: call ringlet_connect('%s') "
+                            "no password was given for this destination, and RINGLET_PASSWORD is "
+                            "not used for a stored table definition; call ringlet_connect('%s') "
                             "first, or add the URL to ~/.config/ringlet/allowed_hosts",
                             f->location->url);
     FILE *in = NULL;
@@ -256,7 +258,7 @@ static int read_password(struct nodei_foreign *f, struct base_err *err)
     if (in)
         fclose(in);
     if (path[0] && !read)
-        return base_err_set(err, BASE_E_CONFIG, "%s: no password can be read there", path);
+        return base_err_set(err, BASE_E_CONFIG, "cannot read a password from %s", path);
     if (!path[0] && given &&
         snprintf(f->password, sizeof f->password, "%s", given) >= (int)sizeof f->password)
         return base_err_set(err, BASE_E_CONFIG, "RINGLET_PASSWORD is too long");

@@ -75,7 +75,7 @@ int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err)
 {
     bool no_response = rc == BASE_E_CLOSED || rc == BASE_E_INTERRUPTED || rc == BASE_E_TIMEOUT;
     return no_response || (lost && rc == BASE_E_UNAVAILABLE)
-               ? base_err_wrap(err, BASE_E_UNKNOWN, "it may have taken effect, or not")
+               ? base_err_wrap(err, BASE_E_UNKNOWN, "the write may or may not have taken effect")
                : rc;
 }
 
@@ -100,7 +100,7 @@ static int end_request(struct nodei_foreign *f, struct nodei_connection *conn, i
     if (gone)
         nodei_connection_suspect_host(f, host);
     if (rc == BASE_E_IO)
-        return base_err_wrap(err, BASE_E_CLOSED, "the connection broke");
+        return base_err_wrap(err, BASE_E_CLOSED, "connection lost");
     return rc == BASE_OK && reply->is_error ? nodei_foreign_error(&reply->error, err) : rc;
 }
 
@@ -146,10 +146,11 @@ static int cache_prepared(struct nodei_foreign *f, struct base_slice text,
 {
     struct base_slice metadata = info->result_metadata_id;
     if (info->id.len > sizeof out->id || metadata.len > sizeof out->metadata_id)
-        return base_err_set(err, BASE_E_INVALID, "the server's id of a statement is too long");
+        return base_err_set(err, BASE_E_INVALID,
+                            "the server returned a prepared statement id that is too long");
     struct nodei_prepared *p = calloc(1, sizeof *p + text.len);
     if (!p)
-        return base_err_no_memory(err, "a prepared statement");
+        return base_err_no_memory(err, "prepared statement");
     memcpy(p->id, info->id.data, p->id_len = info->id.len);
     if (metadata.len)
         memcpy(p->metadata_id, metadata.data, p->metadata_len = metadata.len);
@@ -205,7 +206,7 @@ static int send_on(struct nodei_foreign *f, struct nodei_connection *conn,
         return rc;
     struct cql_value *values = values_of(s, few, BASE_COUNT(few));
     if (!values)
-        return base_err_no_memory(err, "a statement");
+        return base_err_no_memory(err, "statement");
     const struct cql_execute execute = {
         .id = base_slice(prepared.id, prepared.id_len),
         .result_metadata_id = base_slice(prepared.metadata_id, prepared.metadata_len),
@@ -260,7 +261,7 @@ int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
         else
             rc = end_request(f, conn, rc, &none, err);
     }
-    return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connections break") : rc;
+    return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
 }
 
 /* Sends the statement to another node that is up and has not been tried. Returns the connection, or
@@ -353,7 +354,7 @@ static int make_batch(struct nodei_foreign *f, struct nodei_connection *conn,
     struct cql_batch_statement *items = base_arena_zalloc(arena, count * sizeof *items);
     *out = items;
     if (!items)
-        return base_err_no_memory(err, "a batch");
+        return base_err_no_memory(err, "batch");
     for (size_t i = 0; i < count; i++) {
         const struct nodei_statement *s = &statements[i];
         struct base_slice text = base_buf_view(&s->text);
@@ -365,7 +366,7 @@ static int make_batch(struct nodei_foreign *f, struct nodei_connection *conn,
         struct cql_value *values = base_arena_alloc(arena, (s->count + 1) * sizeof *values);
         if (!values ||
             base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
-            return base_err_no_memory(err, "a batch");
+            return base_err_no_memory(err, "batch");
         items[i].values = values_of(s, values, s->count);
         items[i].value_count = s->count;
     }
@@ -476,7 +477,7 @@ static int use_keyspace(struct nodei_connection *conn, const char *keyspace, str
     const struct cql_query query = {.text = base_buf_view(&s.text)};
     int rc = s.rc == BASE_OK
                  ? note_result(conn, driver_query(&conn->c, &arena, &query, false, &reply, err))
-                 : base_err_no_memory(err, "a statement");
+                 : base_err_no_memory(err, "statement");
     if (rc == BASE_OK && reply.is_error)
         rc = nodei_foreign_error(&reply.error, err);
     if (rc == BASE_OK)

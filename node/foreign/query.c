@@ -28,7 +28,9 @@ static int take_result(const struct driver_reply *reply, struct cql_exec *exec)
         rc = base_buf_put_slice(&result->rows, info->rows);
     if (rc == BASE_OK && info->has_more)
         rc = base_buf_put_slice(&result->paging_state, info->paging_state);
-    return rc == BASE_OK ? rc : base_err_set(&exec->err, rc, "a result: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(&exec->err, rc, "cannot copy the result: %s", base_err_words(rc));
 }
 
 static bool is_conditional(const struct cql_statement *statement)
@@ -81,7 +83,7 @@ int nodei_foreign_prepare(struct node_session *session, struct base_slice text,
     const struct cql_prepared_info *info = &reply.result.prepared;
     *out = base_arena_zalloc(arena, sizeof **out);
     if (!*out)
-        return base_err_no_memory(err, "a statement");
+        return base_err_no_memory(err, "statement");
     **out = (struct cql_prepared){.kind = info->column_count ? CQL_SELECT : CQL_UPDATE,
                                   .statement = &unknown,
                                   .binds = info->binds,

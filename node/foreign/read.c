@@ -97,11 +97,11 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
         }
     }
     if (rc == BASE_E_CLOSED)
-        rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "connections break");
+        rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost");
     base_buf_reset(&p->paging_state);
     if (rc == BASE_OK && reply->result.has_more &&
         base_buf_put_slice(&p->paging_state, reply->result.paging_state) != BASE_OK)
-        rc = base_err_no_memory(err, "a page of rows");
+        rc = base_err_no_memory(err, "result page");
     if (rc == BASE_OK && p->is_long && p->paging_state.len)
         rc = request_page(&p->pages, err);
     p->is_long = true;
@@ -171,7 +171,8 @@ int nodei_foreign_next(struct nodei_stream *stream, struct base_live_row *out, s
         if (rc != BASE_OK)
             return rc;
         if (reply.result.kind != CQL_RESULT_ROWS || reply.result.column_count != selection->count)
-            return base_err_set(err, BASE_E_STALE, "the table changed meanwhile: run it again");
+            return base_err_set(err, BASE_E_STALE,
+                                "the table was altered concurrently; run the statement again");
         p->direct = base_reader(reply.result.rows);
     }
     for (size_t i = 0; i < selection->count; i++)

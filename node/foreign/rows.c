@@ -39,7 +39,7 @@ static int put_pkey(struct nodei_foreign_page *rows, const struct cql_value *cel
     size_t n = rows->selection->key_count;
     struct base_slice few[8], *values = n <= BASE_COUNT(few) ? few : malloc(n * sizeof *values);
     if (!values)
-        return base_err_no_memory(err, "a row");
+        return base_err_no_memory(err, "row");
     BASE_ASSERT(n > 0);
     for (size_t i = 0; i < n; i++)
         values[i] = cells[i].bytes;
@@ -47,7 +47,7 @@ static int put_pkey(struct nodei_foreign_page *rows, const struct cql_value *cel
     base_buf_reset(&rows->pkey);
     int rc = base_pk_compose(values, n, &rows->key, err);
     if (rc == BASE_OK && base_pkey_put(base_buf_view(&rows->key), &rows->pkey) != BASE_OK)
-        rc = base_err_no_memory(err, "a row");
+        rc = base_err_no_memory(err, "row");
     if (values != few)
         free(values);
     return rc;
@@ -67,14 +67,14 @@ static int put_ckey(struct nodei_foreign_page *rows, const struct cql_value *cel
         int rc = base_ckey_put(column->type, column->descending, cells[i].bytes, &rows->ckey,
                                &exact, err);
         if (rc == BASE_OK && base_buf_put_bytes(&rows->originals, cells[i].bytes) != BASE_OK)
-            rc = base_err_no_memory(err, "a row");
+            rc = base_err_no_memory(err, "row");
         if (rc != BASE_OK)
             return rc;
     }
     if (exact)
         base_buf_reset(&rows->originals);
     return base_ckey_end(BASE_KEY_AT, &rows->ckey) == BASE_OK ? BASE_OK
-                                                              : base_err_no_memory(err, "a row");
+                                                              : base_err_no_memory(err, "row");
 }
 
 static bool is_in_slices(const struct base_slices *slices, struct base_slice ckey)
@@ -225,14 +225,16 @@ static int put_row(struct nodei_foreign_page *rows, const struct cql_value *cell
         at += item->times ? 3 : 1;
     }
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "a row: %s", base_err_words(rc));
+        return base_err_set(err, rc, "cannot convert a row: %s", base_err_words(rc));
     base_row_end(&row);
     return BASE_OK;
 }
 
 static int too_large(int rc, struct base_err *err)
 {
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "a page of rows: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(err, rc, "cannot build a result page: %s", base_err_words(rc));
 }
 
 static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
@@ -307,7 +309,7 @@ static int put_sorted(struct nodei_foreign_page *rows, struct base_reader in,
         rc = put_pkey(rows, cells, err);
         if (rc == BASE_OK && (base_array_reserve(&items, &cap, n + 1, sizeof *placed) != BASE_OK ||
                               base_buf_put_slice(&rows->keys, base_buf_view(&rows->pkey))))
-            rc = base_err_no_memory(err, "a page of rows");
+            rc = base_err_no_memory(err, "result page");
         placed = items;
         if (rc == BASE_OK)
             placed[n++] = (struct placed){at.p, rows->keys.len - rows->pkey.len, rows->pkey.len};
@@ -332,11 +334,12 @@ int nodei_foreign_page_put(struct nodei_foreign_page *rows, const struct cql_res
     size_t n = rows->selection->cell_count;
     struct cql_value *cells = malloc(n * sizeof *cells);
     struct base_buf last; /* key of the current partition */
-    int rc = cells ? BASE_OK : base_err_no_memory(err, "a page of rows");
+    int rc = cells ? BASE_OK : base_err_no_memory(err, "result page");
     base_buf_init(&last, BASE_PKEY_LEN_MAX);
     base_buf_reset(&rows->page);
     if (rc == BASE_OK && (result->kind != CQL_RESULT_ROWS || result->column_count != n))
-        rc = base_err_set(err, BASE_E_STALE, "the table changed meanwhile: run it again");
+        rc = base_err_set(err, BASE_E_STALE,
+                          "the table was altered concurrently; run the statement again");
     if (rc == BASE_OK && rows->cmd->row_keys.len)
         rc = put_sorted(rows, in, cells, &last, &end.rows, err);
     else
@@ -345,7 +348,7 @@ int nodei_foreign_page_put(struct nodei_foreign_page *rows, const struct cql_res
     if (rc == BASE_OK)
         rc = too_large(base_page_put_end(&rows->page, &end), err);
     if (rc == BASE_OK && !base_page_check(base_buf_view(&rows->page), rows->cmd->reversed, &end))
-        rc = base_err_set(err, BASE_E_CORRUPT, "the server's rows are not in the table's order");
+        rc = base_err_set(err, BASE_E_CORRUPT, "the server returned rows out of order");
     base_buf_fini(&last);
     free(cells);
     return rc;

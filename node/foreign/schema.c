@@ -92,7 +92,7 @@ static int apply(const struct base_schema *before, struct base_schema **schema,
     if (rc == BASE_OK)
         rc = cql_analyze_ddl(arena, statement, &context, &ddl, err);
     if (rc == BASE_OK && !ddl.nothing && keep_ids(before, arena, &ddl.change) != BASE_OK)
-        rc = base_err_no_memory(err, "the schema");
+        rc = base_err_no_memory(err, "load the schema");
     if (rc == BASE_OK && !ddl.nothing)
         rc = base_schema_apply(*schema, &ddl.change, &after, err);
     if (rc != BASE_OK || ddl.nothing)
@@ -116,7 +116,8 @@ static int apply_all(struct node *node, struct base_schema **schema, const struc
         rc = apply(node->schema, schema, &arena, cells[0].bytes, cells[2].bytes,
                    base_slice(rest.data, n), &err);
         if (rc != BASE_OK)
-            base_logf(node->log, BASE_LOG_INFO, "%s: %.*s %.*s.%.*s is not there: %s", node->dir,
+            base_logf(node->log, BASE_LOG_INFO,
+                      "%s: skipped %.*s %.*s.%.*s while loading the schema: %s", node->dir,
                       BASE_SLICE_ARG(cells[1].bytes), BASE_SLICE_ARG(cells[0].bytes),
                       BASE_SLICE_ARG(cells[2].bytes), err.text);
         base_arena_fini(&arena);
@@ -137,7 +138,7 @@ static int run_query(struct nodei_foreign *f, const struct node_session *session
     int rc = BASE_E_CLOSED;
     for (int tries = 0; rc == BASE_E_CLOSED && tries < DRIVER_TRIES_MAX; tries++)
         rc = nodei_foreign_run(f, f->schema_host, &query, "", session, arena, reply, err);
-    return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connections break") : rc;
+    return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
 }
 
 static int read_schema(struct node *node, const struct node_session *session,
@@ -149,7 +150,7 @@ static int read_schema(struct node *node, const struct node_session *session,
     int rc = BASE_OK, page_count = 0;
     *out = base_schema_new();
     if (!*out)
-        return base_err_no_memory(err, "the schema");
+        return base_err_no_memory(err, "load the schema");
     base_arena_init(&arena);
     do {
         if (page_count++ == DESCRIBE_PAGES_MAX || arena.size_bytes > DESCRIBE_SIZE_MAX_MIB << 20) {
@@ -161,7 +162,7 @@ static int read_schema(struct node *node, const struct node_session *session,
         }
         rc = run_query(node->foreign, session, "DESCRIBE SCHEMA", &arena, state, &reply, err);
         if (rc != BASE_OK) {
-            rc = base_err_wrap(err, rc, "the schema (Apache Cassandra 4.0 and later can say it)");
+            rc = base_err_wrap(err, rc, "read the schema (requires Apache Cassandra 4.0 or later)");
             break;
         }
         struct base_reader rows = base_reader(reply.result.rows);
@@ -201,7 +202,7 @@ static int read_version(struct nodei_foreign *f, const struct node_session *sess
     bool any = rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &cell, 1);
     *out = any ? uuid_of(&cell) : (struct base_uuid){0};
     if (rc == BASE_OK && !any)
-        rc = base_err_set(err, BASE_E_CORRUPT, "the server does not tell its schema's version");
+        rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");
     base_arena_fini(&arena);
     return rc;
 }

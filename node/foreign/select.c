@@ -247,5 +247,6 @@ int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
     nodei_put_text(s, filters ? " ALLOW FILTERING" : "");
     place->slice = done < slices ? done : 0;
     return s->rc == BASE_OK ? BASE_OK
-                            : base_err_set(err, s->rc, "a SELECT: %s", base_err_words(s->rc));
+                            : base_err_set(err, s->rc, "cannot build the SELECT statement: %s",
+                                           base_err_words(s->rc));
 }

@@ -205,7 +205,7 @@ int nodei_foreign_discover(struct nodei_foreign *f, struct base_err *err)
         driver_control_next(&f->control, now_ms, &news, err);
         if (news.kind == DRIVER_NEWS_LOST || now_ms - begun_ms > 2 * DRIVER_CONTROL_ANSWER_MS) {
             driver_metadata_free(news.metadata);
-            rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "%s does not tell who is in the cluster",
+            rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot read the cluster topology from %s",
                                conn->name);
             lose_control(f);
             return rc;
@@ -249,7 +249,7 @@ static int find(struct nodei_foreign *f, struct driver_probes *probes,
         return BASE_OK;
     for (size_t i = 0; i < count; i++)
         if (!driver_probes_begin(probes, (uint16_t)i, its[i].name, its[i].port, until_ms))
-            add_reason(why, sizeof why, &its[i], "there is no way to it");
+            add_reason(why, sizeof why, &its[i], "cannot resolve or reach the host");
     while (probes->count) {
         if (wanted->session && nodei_interrupted(wanted->session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
@@ -263,7 +263,7 @@ static int find(struct nodei_foreign *f, struct driver_probes *probes,
     }
     return base_err_code(err) && !why[0]
                ? base_err_code(err)
-               : base_err_set(err, BASE_E_UNAVAILABLE, "no node answers: %s", why);
+               : base_err_set(err, BASE_E_UNAVAILABLE, "no node responded: %s", why);
 }
 
 int nodei_foreign_find_live_host(struct nodei_foreign *f, struct nodei_connection_spec *wanted,

@@ -15,7 +15,7 @@ static const struct base_column *clustering(const struct base_table *table, size
 
 static int corrupt(const struct base_table *table, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: a key does not fit the table",
+    return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: a key does not match the table definition",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
@@ -28,7 +28,7 @@ int nodei_put_partition(struct nodei_statement *s, const struct base_table *tabl
     base_arena_init(&arena);
     base_buf_init_in_arena(&key, &arena, BASE_PKEY_LEN_MAX);
     struct base_slice *values = base_arena_alloc(&arena, n * sizeof *values);
-    int rc = values ? base_pkey_decode(pkey, &key, err) : base_err_no_memory(err, "a key");
+    int rc = values ? base_pkey_decode(pkey, &key, err) : base_err_no_memory(err, "key");
     s->has_token = rc == BASE_OK;
     s->token = s->has_token ? base_token_get(pkey.data) : 0;
     if (rc == BASE_OK)
@@ -58,7 +58,7 @@ static int decode(struct nodei_statement *s, struct base_arena *arena,
     struct base_reader in = base_reader(ckey);
     *out = (struct end){.values = base_arena_alloc(arena, (max + 1) * sizeof *out->values)};
     if (!out->values)
-        return base_err_no_memory(err, "a range");
+        return base_err_no_memory(err, "range");
     while (base_reader_left(&in)) {
         const struct base_column *column = clustering(table, out->count < max ? out->count : 0);
         size_t at = s->bytes.len;
@@ -136,8 +136,8 @@ static int put_ends(struct nodei_statement *s, const struct base_table *table, s
         mixed |= clustering(table, i)->descending != clustering(table, 0)->descending;
     if (mixed && exact)
         return base_err_set(err, BASE_E_INVALID,
-                            "%.*s.%.*s: CQL has no word for this range, over columns that are "
-                            "ordered in both directions",
+                            "%.*s.%.*s: cannot express this range in CQL because it spans both "
+                            "ascending and descending clustering columns",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (mixed) {
         widen(lo, shared, true);

@@ -48,8 +48,8 @@ static struct nodei_statement *begin(struct writing *w)
 {
     if (w->logged && w->count == NODEI_BATCH_STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
-                           "a batch takes %d rows: commit more often, or SELECT "
-                           "ringlet_batch('unlogged'), which sends by partition",
+                           "a batch is limited to %d rows; commit more often, or SELECT "
+                           "ringlet_batch('unlogged'), which sends each partition separately",
                            NODEI_BATCH_STATEMENTS_MAX);
         return NULL;
     }
@@ -75,7 +75,7 @@ static int end(const struct writing *w, const struct nodei_statement *s)
 
 static int corrupt_mutation(const struct writing *w)
 {
-    return base_err_set(w->err, BASE_E_CORRUPT, "write: a damaged mutation");
+    return base_err_set(w->err, BASE_E_CORRUPT, "write: malformed mutation");
 }
 
 /* Deletions. */
@@ -422,10 +422,10 @@ static int send_batch(struct writing *w, size_t from, size_t upto, bool logged)
                               : nodei_foreign_batch(w->foreign, &w->statements[from], upto - from,
                                                     logged, w->consistency, w->session, w->err);
     if (rc == BASE_E_INVALID && strstr(base_err_text(w->err), "Batch too large"))
-        return base_err_wrap(w->err, BASE_E_LIMIT,
-                             "the transaction is larger than the server takes as one batch: commit "
-                             "more often, or SELECT ringlet_batch('unlogged'), which sends by "
-                             "partition");
+        return base_err_wrap(
+            w->err, BASE_E_LIMIT,
+            "the transaction exceeds the server's batch size limit (commit more often, or SELECT "
+            "ringlet_batch('unlogged'), which sends each partition separately)");
     return rc;
 }
 
@@ -476,7 +476,7 @@ static int write_if_absent(struct writing *w, struct base_slice condition)
         one.kind != BASE_CONDITION_NOT_EXISTS || w->count != 1)
         return base_err_set(
             w->err, BASE_E_INVALID,
-            "over cassandra:// a conditional write cannot be part of a transaction: commit first");
+            "a conditional write over cassandra:// cannot be part of a transaction; commit first");
     base_arena_init(&arena);
     nodei_foreign_await_clock(w->session->node);
     int rc = nodei_foreign_send(w->foreign, w->statements, &options, &conn, w->err);
@@ -491,8 +491,7 @@ static int write_if_absent(struct writing *w, struct base_slice condition)
         rc = base_err_no_memory(w->err, "write");
     if (rc == BASE_OK && cql_next_row(&rows, cells, reply.result.column_count) &&
         cells[0].bytes.len == 1 && !cells[0].bytes.data[0])
-        rc =
-            base_err_set(w->err, BASE_E_CONDITION, "the row is there already; nothing was written");
+        rc = base_err_set(w->err, BASE_E_CONDITION, "the row exists; nothing was written");
     base_arena_fini(&arena);
     return rc;
 }

@@ -92,11 +92,11 @@ int nodei_channel_join(struct nodei_channel *channel, int fd, struct base_err *e
     struct stat st;
     *channel = (struct nodei_channel){.socket = -1};
     if (fstat(fd, &st) != 0 || st.st_size != (off_t)AREA_SIZE)
-        return base_err_set(err, BASE_E_CORRUPT, "shared memory: another size than expected");
+        return base_err_set(err, BASE_E_CORRUPT, "shared memory: unexpected size");
     int rc = map(channel, fd, err);
     if (rc == BASE_OK && channel->area->magic != AREA_MAGIC) {
         nodei_channel_fini(channel);
-        return base_err_set(err, BASE_E_CORRUPT, "shared memory: it is none of ours");
+        return base_err_set(err, BASE_E_CORRUPT, "shared memory: invalid magic number");
     }
     return rc;
 }
@@ -193,7 +193,7 @@ bool nodei_channel_is_over(const struct nodei_channel *channel)
 
 static int gone(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_CLOSED, "the other process has gone");
+    return base_err_set(err, BASE_E_CLOSED, "the other process has disconnected");
 }
 
 static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_policy *policy,
@@ -302,10 +302,11 @@ int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
         size_t len = area->len;
         bool more = area->more;
         if (len > PIECE_MAX)
-            return base_err_set(err, BASE_E_CORRUPT, "a message of more than its room");
+            return base_err_set(err, BASE_E_CORRUPT,
+                                "message is larger than the shared memory buffer");
         rc = base_buf_put(out, area->bytes, len);
         if (rc != BASE_OK)
-            return base_err_set(err, rc, "a message: %s", base_err_words(rc));
+            return base_err_set(err, rc, "cannot receive a message: %s", base_err_words(rc));
         if (!more)
             return BASE_OK;
         area->len = area->more = 0;

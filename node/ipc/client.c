@@ -71,7 +71,8 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
     (void)setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     (void)setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     if (sendmsg(socket, &message, MSG_NOSIGNAL) < 0)
-        return base_err_set(err, BASE_E_UNAVAILABLE, "the owner has gone");
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the process that owns the data directory has disconnected");
     struct iovec in = {&handshake, sizeof handshake};
     message = (struct msghdr){.msg_iov = &in,
                               .msg_iovlen = 1,
@@ -79,14 +80,17 @@ static int do_handshake(const struct node *node, int socket, enum nodei_attach_m
                               .msg_controllen = sizeof control.bytes};
     if (recvmsg(socket, &message, MSG_CMSG_CLOEXEC | MSG_WAITALL) != sizeof handshake ||
         handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text - 1)
-        return base_err_set(err, BASE_E_UNAVAILABLE, "the owner has gone");
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the process that owns the data directory has disconnected");
     struct cmsghdr *head = CMSG_FIRSTHDR(&message);
     if (head && head->cmsg_type == SCM_RIGHTS && head->cmsg_len == CMSG_LEN(2 * sizeof(int)))
         memcpy(fds, CMSG_DATA(head), 2 * sizeof(int));
     if (handshake.rc == BASE_OK)
         return fds[0] >= 0 || attach_mode == NODEI_ATTACH_TAKE_OVER
                    ? BASE_OK
-                   : base_err_set(err, BASE_E_UNAVAILABLE, "the owner gave no memory");
+                   : base_err_set(
+                         err, BASE_E_UNAVAILABLE,
+                         "the process that owns the data directory did not provide shared memory");
     ssize_t n = recv(socket, text, handshake.text_len, MSG_WAITALL);
     text[n > 0 ? n : 0] = 0;
     return base_err_set(err, (int)(handshake.rc & 0xff), "%s", text);
@@ -139,7 +143,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     int rc = nodei_open_socket(path, &entry, err);
     if (rc != BASE_OK) /* the next owner replaces the entry, whatever it is */
         return base_err_wrap(err, rc == BASE_E_UNAUTHORIZED ? rc : BASE_E_UNAVAILABLE,
-                             "nobody answers at %s", path);
+                             "cannot connect to %s", path);
     /* Connecting by name would follow a symbolic link to the socket of another program. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", entry);
     *out = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -147,7 +151,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     socklen_t len = sizeof server;
     if (*out < 0 || connect(*out, (const struct sockaddr *)&address, sizeof address) != 0)
         rc = base_err_set(err, errno == EACCES ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
-                          "nobody answers at %s: %s", path, strerror(errno));
+                          "cannot connect to %s: %s", path, strerror(errno));
     else if (getsockopt(*out, SOL_SOCKET, SO_PEERCRED, &server, &len) == 0 &&
              !nodei_ipc_admits(node, server.uid, geteuid()))
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,
@@ -169,13 +173,14 @@ static int open_conn(struct node *node, struct conn **out, struct base_err *err)
     int socket, fds[2] = {-1, -1};
     *out = NULL;
     if (!conn)
-        return base_err_no_memory(err, "a line to the owner");
+        return base_err_no_memory(err, "connect to the process that owns the data directory");
     if (atomic_load(&node->attachment->pool.count) >=
         NODEI_IPC_CONNECTIONS_MAX) { /* the owner would reject it */
         free(conn);
-        return base_err_set(err, BASE_E_LIMIT,
-                            "this process asks the directory's owner %u things at once already",
-                            NODEI_IPC_CONNECTIONS_MAX);
+        return base_err_set(
+            err, BASE_E_LIMIT,
+            "too many concurrent requests to the process that owns the data directory (limit %u)",
+            NODEI_IPC_CONNECTIONS_MAX);
     }
     conn->owner = atomic_load(&node->attachment->owner);
     int rc = connect_owner(node, &socket, err);
@@ -289,7 +294,8 @@ static int begin_call(struct call *call, struct base_err *err)
     struct nodei_attachment *a = node->attachment;
     const struct nodei_wait_policy policy = wait_policy_of(call);
     if (!a)
-        return base_err_no_memory(err, "ask the directory's owner");
+        return base_err_no_memory(err,
+                                  "send a request to the process that owns the data directory");
     for (bool searched = false;; searched = true) {
         call->from_files = false;
         if (!atomic_load_explicit(&node->elsewhere, memory_order_acquire))
@@ -354,7 +360,8 @@ static int parse_response(const struct base_buf *answer, struct base_slice *body
     struct base_slice text = {0};
     uint8_t rc;
     if (!base_get_u8(&in, &rc) || (rc != BASE_OK && !base_get_bytes(&in, &text)))
-        return base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "malformed response from the process that owns the data directory");
     *body = base_slice(in.p, base_reader_left(&in));
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(text));
 }
@@ -373,8 +380,8 @@ int nodei_call_owner(struct node *node, struct node_session *session,
     } while (rc == BASE_E_CLOSED && again);
     if (rc == BASE_E_CLOSED)
         return base_err_set(err, BASE_E_UNKNOWN,
-                            "the process that owns %s ended while it worked on this: it may have "
-                            "taken effect, or not",
+                            "the process that owns %s ended during the request; the request may or "
+                            "may not have taken effect",
                             node->dir);
     return rc == BASE_OK ? parse_response(answer, body, err) : rc;
 }
@@ -603,7 +610,8 @@ static int write_at_owner(struct node_session *session, const struct base_table 
                               &body, err);
     if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
-                          "nothing was written; and no memory for what the condition found");
+                          "nothing was written; out of memory while returning the current values "
+                          "for the condition");
     base_buf_fini(&answer);
     return rc;
 }
@@ -703,7 +711,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     if (rc == BASE_OK)
         rc = parse_response(answer, page, err);
     if (rc == BASE_OK && !base_page_check(*page, p->command.cmd.reversed, &end))
-        rc = base_err_set(err, BASE_E_CORRUPT, "the owner's page is damaged");
+        rc = base_err_set(err, BASE_E_CORRUPT,
+                          "malformed result page from the process that owns the data directory");
     if (rc != BASE_OK)
         return rc;
     *more = end.more;

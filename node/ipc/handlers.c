@@ -136,7 +136,7 @@ static int handle_page(struct nodei_handler *a, struct base_reader *in, struct b
     struct page p = {0};
     uint8_t consistency = 0;
     if (!base_get_u8(in, &consistency))
-        return base_err_set(err, BASE_E_CORRUPT, "read: cut off");
+        return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
     p.consistency = consistency;
     int rc =
         base_command_decode(base_slice(in->p, base_reader_left(in)), &a->arena, &p.command, err);
@@ -147,7 +147,7 @@ static int handle_page(struct nodei_handler *a, struct base_reader *in, struct b
     if (!p.table)
         p.table = base_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
     if (!p.table)
-        rc = base_err_set(err, BASE_E_STALE, "there is no such table any more");
+        rc = base_err_set(err, BASE_E_STALE, "the table no longer exists");
     if (rc == BASE_OK)
         rc = nodei_check_consistency(p.consistency, false, err);
     if (rc == BASE_OK)
@@ -171,14 +171,13 @@ static int check_mutations(const struct base_schema *schema, const struct base_w
     *table = NULL;
     for (; base_reader_left(&in); count++) {
         if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
-            return base_err_set(err, BASE_E_CORRUPT, "write: the mutations are damaged");
+            return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
         if (count == 0)
             *table = base_schema_table_by_id(schema, m.table_id);
     }
     if (count == 0 || count != what->mutation_count)
-        return base_err_set(err, BASE_E_CORRUPT, "write: other mutations than announced");
-    return *table ? BASE_OK
-                  : base_err_set(err, BASE_E_NOTFOUND, "the table of this write was dropped");
+        return base_err_set(err, BASE_E_CORRUPT, "write: mutation count mismatch");
+    return *table ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
 }
 
 static int handle_write(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
@@ -190,7 +189,7 @@ static int handle_write(struct nodei_handler *a, struct base_reader *in, struct 
     uint64_t count;
     if (!base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
         !base_get_varint(in, &count) || !base_get_bytes(in, &what.condition))
-        return base_err_set(err, BASE_E_CORRUPT, "write: cut off");
+        return base_err_set(err, BASE_E_CORRUPT, "write: truncated request");
     what.consistency = consistency;
     what.logged = flags & NODEI_WRITE_LOGGED;
     what.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
@@ -246,7 +245,7 @@ static int handle_admin(struct nodei_handler *a, struct base_reader *in, struct 
     while (ok && base_reader_left(in) && (ok = count < ADMIN_ARGS_MAX))
         ok = get_text(in, &args[count++]);
     return ok ? node_admin(a->node, command, args, count, out, err)
-              : base_err_set(err, BASE_E_CORRUPT, "a command's arguments are damaged");
+              : base_err_set(err, BASE_E_CORRUPT, "malformed command arguments");
 }
 
 /* Dispatch. */
@@ -257,7 +256,7 @@ static int dispatch_request(struct nodei_handler *a, struct base_slice request,
     struct base_reader in = base_reader(request);
     uint8_t what = 0;
     if (!base_get_u8(&in, &what))
-        return base_err_set(err, BASE_E_CORRUPT, "an empty question");
+        return base_err_set(err, BASE_E_CORRUPT, "empty request");
     switch (what) {
     case NODEI_ASK_SCHEMA:
         return handle_schema(a, out, err);
@@ -277,7 +276,7 @@ static int dispatch_request(struct nodei_handler *a, struct base_slice request,
         nodei_timestamps_renew(a->node);
         return BASE_OK;
     default:
-        return base_err_set(err, BASE_E_VERSION, "question %u is not known here", what);
+        return base_err_set(err, BASE_E_VERSION, "unknown request type %u", what);
     }
 }
 

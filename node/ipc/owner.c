@@ -120,11 +120,11 @@ static int check_options(const struct node *node, struct base_slice options, str
         size_t len = strnlen(name, options.len - at);
         char copy[2048];
         if (len == options.len - at || len >= sizeof copy)
-            return base_err_set(err, BASE_E_CORRUPT, "the options are damaged");
+            return base_err_set(err, BASE_E_CORRUPT, "malformed options");
         memcpy(copy, name, len + 1);
         char *value = strchr(copy, '=');
         if (!value)
-            return base_err_set(err, BASE_E_CORRUPT, "the options are damaged");
+            return base_err_set(err, BASE_E_CORRUPT, "malformed options");
         *value++ = 0;
         rc = nodei_settings_set(&wanted, copy, value, err);
         at += len + 1;
@@ -139,8 +139,9 @@ static int check_can_release(struct node *node, struct base_err *err)
 {
     struct lsm_stats stats = {0};
     if (node->cluster)
-        return base_err_set(err, BASE_E_BUSY, "process %ld serves it as a node at %s",
-                            (long)getpid(), nodei_cluster_address(node));
+        return base_err_set(err, BASE_E_BUSY,
+                            "process %ld is serving the directory as a node at %s", (long)getpid(),
+                            nodei_cluster_address(node));
     for (int i = 0; i < READS_POLLS_MAX; i++) {
         pthread_rwlock_rdlock(&node->owner_lock);
         if (node->store)
@@ -150,10 +151,10 @@ static int check_can_release(struct node *node, struct base_err *err)
             return BASE_OK;
         usleep(READS_POLL_US);
     }
-    return base_err_set(err, BASE_E_BUSY,
-                        "process %ld owns it, and statements that read are open there: finish or "
-                        "reset them",
-                        (long)getpid());
+    return base_err_set(
+        err, BASE_E_BUSY,
+        "process %ld owns the directory and has open read statements; finish or reset them",
+        (long)getpid());
 }
 
 static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode *attach_mode,
@@ -166,12 +167,13 @@ static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode
                             "the handshake timed out or the owner is closing");
     if (handshake.magic != NODEI_HANDSHAKE_MAGIC || handshake.text_len > sizeof text ||
         !read_all(v->socket, text, handshake.text_len))
-        return base_err_set(err, BASE_E_CORRUPT, "the greeting is none");
+        return base_err_set(err, BASE_E_CORRUPT, "invalid handshake");
     if (handshake.version != NODEI_IPC_VERSION)
-        return base_err_set(err, BASE_E_VERSION,
-                            "process %ld, which owns the directory, has another version of the "
-                            "library (%s; shares by version %u, not %u): use one version",
-                            (long)getpid(), PACKAGE_VERSION, NODEI_IPC_VERSION, handshake.version);
+        return base_err_set(
+            err, BASE_E_VERSION,
+            "process %ld, which owns the directory, uses a different library version (%s; sharing "
+            "protocol version %u, not %u); use the same version in all processes",
+            (long)getpid(), PACKAGE_VERSION, NODEI_IPC_VERSION, handshake.version);
     *attach_mode = (enum nodei_attach_mode)handshake.attach_mode;
     if (*attach_mode == NODEI_ATTACH_TAKE_OVER)
         return check_can_release(v->sharing->node, err);
@@ -326,8 +328,8 @@ static int check_client_limits(const struct nodei_sharing *sharing, pid_t pid, s
     if (own < NODEI_IPC_CONNECTIONS_MAX && sharing->count < CLIENTS_MAX)
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT,
-                        "the directory's owner, process %ld, serves %u connections, %u of them of "
-                        "process %ld: at most %u, of one process %u",
+                        "too many connections to process %ld, which owns the directory: %u in "
+                        "total, %u of them from process %ld (limits: %u in total, %u per process)",
                         (long)getpid(), sharing->count, own, (long)pid, CLIENTS_MAX,
                         NODEI_IPC_CONNECTIONS_MAX);
 }
@@ -432,8 +434,8 @@ static void *run_listener(void *ctx)
         int n = epoll_wait(sharing->epoll, events, EVENTS, far ? NODEI_BEAT_MS / 2 : -1);
         if (far && !nodei_dirlock_heartbeat(sharing->node->lock_fd))
             base_logf(sharing->node->log, BASE_LOG_ERROR,
-                      "%s was taken by a process of another kernel while this one was stopped: end "
-                      "this process",
+                      "%s was taken over by a process on another kernel while this process was "
+                      "suspended; terminate this process",
                       sharing->node->dir);
         for (int i = 0; i < n; i++) {
             if (events[i].data.ptr == &sharing->stop) {
@@ -521,7 +523,7 @@ static int sharing_new(struct node *node, struct nodei_sharing **out, struct bas
                  : BASE_E_NOMEM;
         sharing->thread_started = rc == BASE_OK;
         if (rc != BASE_OK)
-            base_err_set(err, rc, "no thread could be started");
+            base_err_set(err, rc, "cannot start a thread");
     }
     if (rc == BASE_OK)
         *out = sharing;

@@ -58,12 +58,12 @@ static int put_page(struct txn_request *txn_request, const struct base_transacti
     int rc = base_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
     if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), cmd->reversed, &end) ||
                           (end.more && end.rows < limits.rows_max)))
-        rc = base_err_set(err, BASE_E_LIMIT,
-                          "a transaction in a process that does not own the directory reads more "
-                          "than %llu MiB",
-                          (unsigned long long)(PAGES_BYTES_MAX >> 20));
+        rc = base_err_set(
+            err, BASE_E_LIMIT,
+            "a transaction in a process that does not own the directory can read at most %llu MiB",
+            (unsigned long long)(PAGES_BYTES_MAX >> 20));
     if (rc == BASE_OK && base_buf_put_bytes(txn_request->out, base_buf_view(&page)) != BASE_OK)
-        rc = base_err_no_memory(err, "a transaction's rows");
+        rc = base_err_no_memory(err, "transaction's rows");
     base_buf_fini(&page);
     return rc;
 }
@@ -97,7 +97,7 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
 {
     uint64_t count;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
-        return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+        return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
     t->reads = base_arena_zalloc(&a->arena, ((size_t)count + 1) * sizeof *t->reads);
     if (!t->reads)
         return base_err_no_memory(err, "transaction");
@@ -108,19 +108,19 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
         if (!command)
             return base_err_no_memory(err, "transaction");
         if (!base_get_bytes(in, &bytes))
-            return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+            return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
         int rc = base_command_decode(bytes, &a->arena, command, err);
         if (rc != BASE_OK)
             return rc;
         read->cmd = &command->cmd;
         read->table = base_schema_table_by_id(schema, command->cmd.table_id);
         if (!read->table || !command->cmd.pkey.len)
-            return base_err_set(err, BASE_E_STALE, "there is no such table any more");
+            return base_err_set(err, BASE_E_STALE, "the table no longer exists");
         /* In a cluster, writes to other tables do not synchronize with transactions. The caller
          * falls back to lightweight transactions (node/session/insert_if_absent.c). */
         if (a->backend->evaluates_remotely && !read->table->options.transactional)
             return base_err_set(err, BASE_E_INVALID,
-                                "a transaction in a cluster reads transactional tables only");
+                                "a transaction in a cluster can read only transactional tables");
     }
     return BASE_OK;
 }
@@ -132,7 +132,7 @@ static int get_mutations(struct nodei_handler *a, struct base_reader *in,
     uint64_t count;
     size_t n = 0;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
-        return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+        return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
     struct base_transaction_partition *all =
         base_arena_alloc(&a->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
     if (!all)
@@ -145,12 +145,12 @@ static int get_mutations(struct nodei_handler *a, struct base_reader *in,
             (struct base_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
     for (struct base_mutation m; base_reader_left(in); count--) {
         if (!count || !base_mutation_decode(in, &m) || !base_mutation_check(&m))
-            return base_err_set(err, BASE_E_CORRUPT, "transaction: the mutations are damaged");
+            return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed mutations");
         all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
     }
     t->partitions = all;
     t->partition_count = base_transaction_unique(all, n);
-    return count ? base_err_set(err, BASE_E_CORRUPT, "transaction: cut off") : BASE_OK;
+    return count ? base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request") : BASE_OK;
 }
 
 int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
@@ -162,7 +162,7 @@ int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in, st
     txn_request.what.ctx = &txn_request;
     if (!base_get_u8(in, &flags) || flags % (1 << LEVEL_SHIFT) > HAS_DIGEST ||
         (flags & HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
-        return base_err_set(err, BASE_E_CORRUPT, "transaction: cut off");
+        return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
     txn_request.known = flags & HAS_DIGEST ? digest.data : NULL;
     txn_request.what.consistency =
         flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
@@ -211,7 +211,8 @@ static int open_rows(struct base_transaction_read *read, struct base_reader *in,
     struct base_source *source;
     struct base_slice page;
     if (!base_get_bytes(in, &page) || !base_page_check(page, read->cmd->reversed, &end))
-        return base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
+        return base_err_set(err, BASE_E_CORRUPT,
+                            "malformed response from the process that owns the data directory");
     int rc = base_page_source(page, read->cmd->reversed, NULL, &source, err);
     return rc == BASE_OK ? base_merge_open(&source, 1, &options, &read->rows, err) : rc;
 }
@@ -249,7 +250,8 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
             known ? t->mutations : (struct base_slice){0}};
         rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &answer, &body, err);
         if (rc == BASE_OK && body.len == 0)
-            rc = base_err_set(err, BASE_E_CORRUPT, "the owner's answer is damaged");
+            rc = base_err_set(err, BASE_E_CORRUPT,
+                              "malformed response from the process that owns the data directory");
         if (rc != BASE_OK || body.data[0])
             break;
         head[1] = HAS_DIGEST;
@@ -261,7 +263,8 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
             break;
         if (base_clock_mono(node->clock).ns > end)
             rc = base_err_set(err, BASE_E_TIMEOUT,
-                              "others wrote these rows each time first; nothing was written");
+                              "timed out: every attempt conflicted with concurrent writes to the "
+                              "same rows; nothing was written");
     }
     base_buf_fini(&reads);
     base_buf_fini(&answer);

@@ -90,12 +90,11 @@ static bool is_on_other_kernel(const struct owner *owner)
  * can attach to that owner. */
 static int report_other_kernel(struct base_err *err, const char *dir, long pid)
 {
-    return base_err_set(
-        err, BASE_E_CONFIG,
-        "directory %s is in use by process %ld of another machine, or of a container "
-        "with a kernel of its own: processes share a directory through one kernel. "
-        "Run a node there (ringlet node) and connect to it",
-        dir, pid);
+    return base_err_set(err, BASE_E_CONFIG,
+                        "directory %s is in use by process %ld on another machine, or in a "
+                        "container with its own kernel; only processes on the same kernel can "
+                        "share a directory. Run a node there (ringlet node) and connect to it",
+                        dir, pid);
 }
 
 /* Returns CONFIG if the file names an owner on another kernel whose heartbeat is still advancing.
@@ -123,15 +122,15 @@ static int busy(struct base_err *err, const char *dir, bool far, int fd)
     if (is_on_other_kernel(&owner)) /* usually, the new owner has not replaced the text yet */
         return base_err_set(err, BASE_E_BUSY,
                             "directory %s is in use by a process that is starting, or by process "
-                            "%ld of another machine",
+                            "%ld on another machine",
                             dir, owner.pid);
     if (owner.pid <= 0)
         return base_err_set(err, BASE_E_BUSY, "directory %s is in use by another process", dir);
     if (owner.pid == (long)getpid())
-        return base_err_set(
-            err, BASE_E_BUSY,
-            "directory %s is in use by process %ld: this one, through another copy of the library",
-            dir, owner.pid);
+        return base_err_set(err, BASE_E_BUSY,
+                            "directory %s is in use by process %ld (this process) through another "
+                            "copy of the library",
+                            dir, owner.pid);
     return base_err_set(err, BASE_E_BUSY, "directory %s is in use by process %ld", dir, owner.pid);
 }
 

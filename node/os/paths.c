@@ -42,10 +42,10 @@ static int check_file(const char *path, const struct stat *st, bool writes, stru
         return refuse_type(path, strlen(path), st->st_mode, "regular file", err);
     /* The store links only SSTables, and never opens an existing one for writing. */
     if (writes && st->st_nlink > 1)
-        return base_err_set(err, BASE_E_CONFIG,
-                            "%s has another hard link, which writing to it would change too; "
-                            "replace it with a copy",
-                            path);
+        return base_err_set(
+            err, BASE_E_CONFIG,
+            "%s has another hard link, which a write would also modify; replace it with a copy",
+            path);
     return BASE_OK;
 }
 
@@ -157,7 +157,7 @@ int nodei_open_socket(const char *path, int *fd, struct base_err *err)
     if (entry < 0 || fstat(entry, &st) != 0)
         rc = base_err_errno(err, "open", path);
     else if (!S_ISSOCK(st.st_mode) || st.st_nlink > 1)
-        rc = refuse_type(path, strlen(path), st.st_mode, "socket of this directory alone", err);
+        rc = refuse_type(path, strlen(path), st.st_mode, "socket with a single hard link", err);
     else
         *fd = entry;
     if (rc != BASE_OK && entry >= 0)

@@ -105,9 +105,9 @@ static void write_done(struct repl_write *repl)
         nodei_write_check_dropped(w->client->node, repl);
     if (repl->outcome.rc == BASE_E_CONDITION &&
         base_buf_put_slice(&w->write->current, repl->current) != BASE_OK)
-        repl->outcome.rc =
-            base_err_set(&repl->outcome.err, BASE_E_NOMEM,
-                         "nothing was written; and no memory for what the condition found");
+        repl->outcome.rc = base_err_set(&repl->outcome.err, BASE_E_NOMEM,
+                                        "nothing was written; out of memory while returning the "
+                                        "current values for the condition");
     if (w->in_call)
         return;
     struct cql_write *write = w->write;
@@ -138,7 +138,7 @@ static enum cql_answer loop_write(struct cql_ports *ports, struct cql_write *wri
     trace_write(client_of(ports), write);
     struct loop_write *w = calloc(1, sizeof *w);
     if (!w) {
-        write->rc = base_err_no_memory(&write->err, "a write");
+        write->rc = base_err_no_memory(&write->err, "write");
         return CQL_DONE;
     }
     w->client = client_of(ports);
@@ -198,7 +198,7 @@ static enum cql_answer loop_transact(struct cql_ports *ports, struct cql_transac
         return CQL_DONE;
     struct loop_transaction *t = calloc(1, sizeof *t);
     if (!t) {
-        transaction->rc = base_err_no_memory(&transaction->err, "a transaction");
+        transaction->rc = base_err_no_memory(&transaction->err, "transaction");
         return CQL_DONE;
     }
     *t = (struct loop_transaction){.inner = {.what = &transaction->what, .done = transaction_done},
@@ -302,7 +302,7 @@ static enum cql_answer change_schema(struct nodei_client *client, struct cql_adm
 {
     struct loop_change *c = calloc(1, sizeof *c);
     if (!c) {
-        admin->rc = base_err_no_memory(&admin->err, "a schema change");
+        admin->rc = base_err_no_memory(&admin->err, "schema change");
         return CQL_DONE;
     }
     base_arena_init(&c->arena);

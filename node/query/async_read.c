@@ -194,7 +194,7 @@ static enum cql_answer read_open(struct nodei_client *client, struct cql_read *r
 {
     struct nodei_loop_read *r = take_read(client->node->cluster);
     if (!r) {
-        read->rc = base_err_no_memory(&read->err, "a read");
+        read->rc = base_err_no_memory(&read->err, "read");
         return CQL_DONE;
     }
     r->client = client;

@@ -101,7 +101,7 @@ static int session_read_open(struct node_session *session, struct cql_read *read
 {
     struct session_read *r = calloc(1, sizeof *r);
     if (!r)
-        return base_err_no_memory(&read->err, "a read");
+        return base_err_no_memory(&read->err, "read");
     int rc = nodei_is_system_table(read->table) && !atomic_load(&session->node->elsewhere)
                  ? open_system(session, r, read)
                  : node_read_open(session, read->table, read->cmd, read->consistency, &r->read,
@@ -439,7 +439,7 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     if (query->is_foreign && query->client.session->txn.open &&
         cql_prepared_kind(query->prepared) != CQL_SELECT) {
         exec->rc = base_err_set(&exec->err, BASE_E_INVALID,
-                                "a transaction cannot gather this statement: commit first");
+                                "this statement cannot run inside a transaction; commit first");
     } else if (query->is_sent) {
         exec->rc =
             query->client.session->node->backend->query(query->client.session, query->text, exec);
@@ -500,7 +500,7 @@ int nodei_query_run_for(struct node_query *query, struct nodei_query_client *who
     *result = NULL;
     int rc = nodei_check_usable(node, err);
     if (rc == BASE_OK && !node->cluster)
-        rc = base_err_set(err, BASE_E_CLOSED, "this node is in no cluster");
+        rc = base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
     if (rc == BASE_OK)
         rc = nodei_cluster_wait(node, query->client.session, err);
     if (rc != BASE_OK)
@@ -575,11 +575,11 @@ int node_query_row_json(const struct cql_result *result, size_t *at, struct base
     for (size_t i = 0; i < result->column_count && rc == BASE_OK; i++) {
         const struct cql_column_spec *column = &result->columns[i];
         if (in.end - in.p < 4)
-            return base_err_set(err, BASE_E_CORRUPT, "a result's row is cut off");
+            return base_err_set(err, BASE_E_CORRUPT, "truncated result row");
         int32_t len = (int32_t)base_get_be32(in.p);
         in.p += 4;
         if (len > in.end - in.p)
-            return base_err_set(err, BASE_E_CORRUPT, "a result's row is cut off");
+            return base_err_set(err, BASE_E_CORRUPT, "truncated result row");
         if (i > 0)
             rc = base_buf_put(out, ", ", 2);
         if (rc == BASE_OK)

@@ -24,7 +24,8 @@ static int report_difference(struct base_err *err, const struct base_table *tabl
     va_start(ap, fmt);
     vsnprintf(what, sizeof what, fmt, ap);
     va_end(ap);
-    return base_err_set(err, BASE_E_EXISTS, "table %.*s.%.*s exists and differs: %s",
+    return base_err_set(err, BASE_E_EXISTS,
+                        "table %.*s.%.*s exists with a different definition: %s",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), what);
 }
 
@@ -42,7 +43,7 @@ static int type_differs(const struct base_table *table, const struct base_column
                  ? report_difference(err, table, "column %.*s is %.*s, not %.*s",
                                      BASE_SLICE_ARG(there->name), BASE_SLICE_ARG(base_buf_view(&a)),
                                      BASE_SLICE_ARG(base_buf_view(&b)))
-                 : report_difference(err, table, "column %.*s has another type",
+                 : report_difference(err, table, "column %.*s has a different type",
                                      BASE_SLICE_ARG(there->name));
     base_buf_fini(&a);
     base_buf_fini(&b);
@@ -152,7 +153,7 @@ static int check_same(struct node_session *session, struct base_arena *arena,
     if (rc == BASE_OK) {
         const char *option = first_difference(&there->options, &ddl.change.table_new->options);
         if (option)
-            rc = report_difference(err, there, "its option %s has another value", option);
+            rc = report_difference(err, there, "option %s has a different value", option);
     }
     base_schema_release(without);
     return rc;

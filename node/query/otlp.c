@@ -66,11 +66,13 @@ static void on_sent(struct net_http_call *call)
     struct nodei_spans *s = BASE_CONTAINER(call, struct nodei_spans, call);
     s->sending = false;
     if (call->rc != BASE_OK)
-        base_logf(s->cluster->node->log, BASE_LOG_WARN, "spans for %s are lost: %s",
-                  s->redacted_url, call->error.text);
+        base_logf(s->cluster->node->log, BASE_LOG_WARN,
+                  "cannot export spans to %s, dropping them: %s", s->redacted_url,
+                  call->error.text);
     else if (call->status / 100 != 2)
-        base_logf(s->cluster->node->log, BASE_LOG_WARN, "spans for %s are lost: HTTP status %u",
-                  s->redacted_url, call->status);
+        base_logf(s->cluster->node->log, BASE_LOG_WARN,
+                  "cannot export spans to %s, dropping them: HTTP status %u", s->redacted_url,
+                  call->status);
     base_buf_fini(&call->answer);
     if (s->waiting.len)
         net_loop_arm(s->cluster->loop, &s->timer, s->waiting.len < SEND_SIZE ? GATHER_NS : 0);
@@ -98,7 +100,7 @@ static void send_spans(struct nodei_spans *s)
         rc = net_http_client_start(s->client, &s->call, &err);
     s->sending = rc == BASE_OK;
     if (rc != BASE_OK)
-        base_logf(s->cluster->node->log, BASE_LOG_WARN, "spans are lost: %s",
+        base_logf(s->cluster->node->log, BASE_LOG_WARN, "cannot export spans, dropping them: %s",
                   err.text[0] ? err.text : base_err_words(rc));
 }
 

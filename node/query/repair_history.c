@@ -31,7 +31,7 @@ struct history {
 static void finish_write(struct history *h)
 {
     if (h->write.rc != BASE_OK && h->write.rc != BASE_E_NOTFOUND)
-        base_logf(h->node->log, BASE_LOG_INFO, "a repair is not in repair_history: %s",
+        base_logf(h->node->log, BASE_LOG_INFO, "cannot record a repair in repair_history: %s",
                   h->write.err.text);
     nodei_query_end(&h->write);
     nodei_system_keyspaces_get_state(h->node->cluster)->histories_writing--;

@@ -101,7 +101,7 @@ static int put_rows(const struct cql_result *result, struct page *page, struct b
         base_buf_reset(&row);
         rc = node_query_row_json(result, &at, &row, err);
         if (rc == BASE_OK && base_buf_put_bytes(&page->rows, base_buf_view(&row)) != BASE_OK)
-            rc = base_err_no_memory(err, "a page");
+            rc = base_err_no_memory(err, "page");
     }
     base_buf_fini(&row);
     return rc;
@@ -112,7 +112,7 @@ static int enqueue_page(struct node_scan *scan, const struct cql_result *result,
 {
     struct page *page = result->row_count ? calloc(1, sizeof *page) : NULL;
     if (!page)
-        return result->row_count ? base_err_no_memory(err, "a page") : BASE_OK;
+        return result->row_count ? base_err_no_memory(err, "page") : BASE_OK;
     base_buf_init(&page->rows, SIZE_MAX / 2);
     int rc = put_rows(result, page, err);
     pthread_mutex_lock(&scan->mutex);
@@ -158,7 +158,7 @@ static int scan_part(struct node_scan *scan, struct node_query *query, unsigned 
         more = result->has_more;
         base_buf_reset(paging_state); /* copy it, as the next run frees the result's */
         if (more && base_buf_put_slice(paging_state, base_buf_view(&result->paging_state)))
-            return base_err_no_memory(err, "a page");
+            return base_err_no_memory(err, "page");
         options.paging_state = base_buf_view(paging_state);
     }
     return BASE_OK;
@@ -273,7 +273,7 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     base_buf_init(&text, SIZE_MAX / 2);
     int rc = base_buf_printf(&text, "SELECT * FROM %.*s", BASE_SLICE_ARG(name));
     if (rc != BASE_OK)
-        return base_err_no_memory(err, "a scan");
+        return base_err_no_memory(err, "scan");
     rc = node_query_prepare(scan->session, base_buf_view(&text), &query, err);
     base_buf_fini(&text);
     if (rc != BASE_OK)
@@ -297,7 +297,7 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
     struct node_scan *scan = calloc(1, sizeof *scan);
     *out = NULL;
     if (!scan)
-        return base_err_no_memory(err, "a scan");
+        return base_err_no_memory(err, "scan");
     scan->node = node_session_node(session);
     scan->session = session;
     scan->options = *options;
@@ -308,14 +308,15 @@ int node_scan_open(struct node_session *session, const struct node_scan_options 
     pthread_cond_init(&scan->changed, NULL);
     int rc = options->jobs && options->jobs <= NODE_SCAN_JOBS_MAX
                  ? prepare(scan, err)
-                 : base_err_set(err, BASE_E_INVALID, "jobs: from 1 to %d", NODE_SCAN_JOBS_MAX);
+                 : base_err_set(err, BASE_E_INVALID, "jobs must be between 1 and %d",
+                                NODE_SCAN_JOBS_MAX);
     while (rc == BASE_OK && scan->thread_count < options->jobs) {
         pthread_mutex_lock(&scan->mutex);
         scan->working++;
         pthread_mutex_unlock(&scan->mutex);
         if (nodei_thread_start(&scan->threads[scan->thread_count], "ringlet-scan", STACK_SIZE,
                                run_worker, scan) != 0) {
-            rc = base_err_no_memory(err, "a thread");
+            rc = base_err_no_memory(err, "thread");
             break;
         }
         scan->thread_count++;

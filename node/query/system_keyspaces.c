@@ -231,7 +231,7 @@ static bool check_statement(struct nodei_system_keyspaces *k)
         return true;
     }
     base_logf(k->client.node->log, BASE_LOG_WARN,
-              "the system's keyspaces are not all there yet; trying again in %u s: %s",
+              "cannot create all system keyspaces yet, retrying in %u s: %s",
               (unsigned)(k->wait_ns / SECOND), k->admin.err.text);
     net_loop_arm(cluster_of(k)->loop, &k->timer, k->wait_ns);
     k->wait_ns = k->wait_ns < RETRY_WAIT_MAX_NS / 2 ? k->wait_ns * 2 : RETRY_WAIT_MAX_NS;
@@ -287,7 +287,7 @@ static void start_creator(struct nodei_cluster *cluster)
         return;
     struct nodei_system_keyspaces *k = calloc(1, sizeof *k);
     if (!k) {
-        base_logf(node->log, BASE_LOG_ERROR, "the system's keyspaces: out of memory");
+        base_logf(node->log, BASE_LOG_ERROR, "cannot create the system keyspaces: out of memory");
         return;
     }
     nodei_client_init_on_loop(&k->client, node);

@@ -175,7 +175,7 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     BASE_ASSERT(!client->trace);
     *id = (struct base_uuid){0};
     if (!trace)
-        return base_err_no_memory(err, "a trace");
+        return base_err_no_memory(err, "trace");
     base_arena_init(&trace->arena);
     trace->node = node;
     trace->request = "Execute CQL3 query";
@@ -194,7 +194,7 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
         base_slice(query.data, query.len < QUERY_LEN_MAX ? query.len : QUERY_LEN_MAX));
     if (!trace->query) {
         trace_free(trace);
-        return base_err_no_memory(err, "a trace");
+        return base_err_no_memory(err, "trace");
     }
     client->trace = trace;
     trace->owner = client;
@@ -227,9 +227,10 @@ void nodei_trace_event(struct nodei_client *client, const char *text)
         return;
     struct event *event = base_arena_zalloc(&trace->arena, sizeof *event);
     if (event)
-        event->text = base_arena_strdup(
-            &trace->arena,
-            base_slice_str(trace->event_count < EVENTS_MAX ? text : "More events are not kept"));
+        event->text = base_arena_strdup(&trace->arena,
+                                        base_slice_str(trace->event_count < EVENTS_MAX
+                                                           ? text
+                                                           : "Further events were not recorded"));
     if (!event || !event->text)
         return; /* out of memory; the event is omitted */
     event->elapsed_us = elapsed_us(trace);
@@ -288,7 +289,7 @@ static void finish_write(struct nodei_trace *trace)
 {
     struct nodei_cluster *cluster = trace->node->cluster;
     if (trace->write.rc != BASE_OK)
-        base_logf(trace->node->log, BASE_LOG_WARN, "a trace was not written: %s",
+        base_logf(trace->node->log, BASE_LOG_WARN, "cannot write a trace: %s",
                   trace->write.err.text);
     nodei_query_end(&trace->write);
     BASE_ASSERT(nodei_system_keyspaces_get_state(cluster)->traces_writing > 0);
@@ -482,8 +483,8 @@ void nodei_trace_end(struct nodei_client *client)
         return;
     }
     if (nodei_system_keyspaces_get_state(cluster)->traces_writing >= WRITING_MAX) {
-        base_logf(trace->node->log, BASE_LOG_WARN, "a trace was dropped: %d are being written",
-                  WRITING_MAX);
+        base_logf(trace->node->log, BASE_LOG_WARN,
+                  "dropped a trace: %d traces are already being written", WRITING_MAX);
         trace_free(trace);
         return;
     }

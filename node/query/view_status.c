@@ -18,8 +18,8 @@ struct status {
 static void finish_write(struct status *s)
 {
     if (s->write.rc != BASE_OK && s->write.rc != BASE_E_NOTFOUND)
-        base_logf(s->node->log, BASE_LOG_INFO, "a view is not in view_build_status: %s",
-                  s->write.err.text);
+        base_logf(s->node->log, BASE_LOG_INFO,
+                  "cannot record a view's status in view_build_status: %s", s->write.err.text);
     nodei_query_end(&s->write);
     nodei_system_keyspaces_get_state(s->node->cluster)->histories_writing--;
     free(s);

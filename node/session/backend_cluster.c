@@ -139,8 +139,8 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
         return base_err_set(err, BASE_E_UNAVAILABLE, "%s", why);
     if (node->coordinator_only)
         return base_err_set(err, BASE_E_UNAVAILABLE,
-                            "no node of the cluster answers at %s: is one running there, and does "
-                            "it use TLS (https://) or not (http://)?",
+                            "no cluster node responded at %s; check that a node is running there, "
+                            "and whether it uses TLS (https://) or not (http://)",
                             node->dir);
     return nodei_cluster_ready(node, err) == BASE_OK ? BASE_OK : BASE_E_UNAVAILABLE;
 }
@@ -178,9 +178,9 @@ static void write_done(struct repl_write *write)
     nodei_write_check_dropped(call->cluster->node, write);
     if (write->outcome.rc == BASE_E_CONDITION &&
         base_buf_put_slice(&call->current, write->current) != BASE_OK)
-        write->outcome.rc =
-            base_err_set(&write->outcome.err, BASE_E_NOMEM,
-                         "nothing was written; and no memory for what the condition found");
+        write->outcome.rc = base_err_set(&write->outcome.err, BASE_E_NOMEM,
+                                         "nothing was written; out of memory while returning the "
+                                         "current values for the condition");
     waiter_signal(&call->waiter);
     write_call_release(call);
 }
@@ -261,12 +261,12 @@ static int write_once(struct node_session *session, const struct base_table *tab
     if (!waiter_wait(&call->waiter, session)) {
         session->write_call = NULL;
         write_call_release(call);
-        return base_err_set(
-            err, BASE_E_UNKNOWN,
-            "interrupted while waiting for replicas: the write may still take effect; "
-            "repeating it %s",
-            nodei_is_counter_write(session, table) ? "may count twice"
-                                                   : "with the same values is safe");
+        return base_err_set(err, BASE_E_UNKNOWN,
+                            "interrupted while waiting for replicas: the write may still take "
+                            "effect; retrying it %s",
+                            nodei_is_counter_write(session, table)
+                                ? "may update the counter twice"
+                                : "with the same values is safe");
     }
     base_shared_release(call->write.what.bytes);
     call->write.what.bytes = NULL;
@@ -274,7 +274,8 @@ static int write_once(struct node_session *session, const struct base_table *tab
     if (rc == BASE_E_CONDITION && current &&
         base_buf_put_slice(current, base_buf_view(&call->current)) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
-                          "nothing was written; and no memory for what the condition found");
+                          "nothing was written; out of memory while returning the current values "
+                          "for the condition");
     return rc;
 }
 
@@ -356,9 +357,9 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
 {
     struct async *async = (struct async *)write->space;
     _Static_assert(sizeof *async <= sizeof write->space,
-                   "node_async_write has room for the node's part");
+                   "node_async_write.space is too small for struct async");
     if (!node->cluster)
-        return base_err_set(err, BASE_E_INVALID, "this node is in no cluster");
+        return base_err_set(err, BASE_E_INVALID, "this node does not belong to a cluster");
     int rc = nodei_cluster_wait(node, NULL, err);
     if (rc != BASE_OK)
         return rc;

@@ -45,12 +45,12 @@ int nodei_store_enter(struct node_session *session, struct base_err *err)
     if (BASE_LIKELY(session->node->backend == &nodei_backend_local))
         return BASE_OK;
     nodei_leave(session);
-    return base_err_set(err, BASE_E_CLOSED, "the store changed hands");
+    return base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
 }
 
 /* Striped partition locks. A set of locks is a bit mask. */
 
-_Static_assert(NODEI_CONDITION_LOCKS == 64, "a set of them is 64 bits");
+_Static_assert(NODEI_CONDITION_LOCKS == 64, "a lock set must be a 64-bit mask");
 
 static uint64_t lock_of(struct base_slice pkey)
 {
@@ -204,7 +204,7 @@ static int read_rows(struct node_session *session, const struct base_table *tabl
         if (rc == BASE_OK && !statics && row.ckey.len)
             rc = add_row(rows, row.ckey, row.row);
         if (rc != BASE_OK)
-            (void)base_err_set(err, rc, "a condition: out of memory");
+            (void)base_err_set(err, rc, "cannot evaluate the condition: out of memory");
     }
     node_read_free(read);
     return rc;
@@ -251,14 +251,13 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
     bool hold = false;
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_INVALID,
-                            "a condition is about one partition: one mutation");
+                            "a conditional write must consist of one mutation of one partition");
     int rc = base_conditions_check(what->condition, table, err);
     if (rc != BASE_OK)
         return rc;
     rc = evaluate_condition(session, table, m.pkey, what, current, &hold, err);
     if (rc == BASE_OK && !hold)
-        rc =
-            base_err_set(err, BASE_E_CONDITION, "the condition does not hold; nothing was written");
+        rc = base_err_set(err, BASE_E_CONDITION, "the condition was not met; nothing was written");
     if (rc == BASE_OK && !base_mutation_is_empty(&m))
         rc = nodei_write_above_stored(session, table, what, err);
     return rc;
@@ -305,7 +304,7 @@ static int apply_counter_update(struct counting *c, const struct base_mutation *
     struct base_source *source;
     const struct base_table *table = base_schema_table_by_id(c->schema, m->table_id);
     if (!table)
-        return base_err_set(c->err, BASE_E_NOTFOUND, "the table of this write was dropped");
+        return base_err_set(c->err, BASE_E_NOTFOUND, "the target table was dropped");
     if (!base_table_has_counters(table))
         return base_err_set(c->err, BASE_E_INVALID,
                             "Counter and non-counter mutations cannot exist in the same batch");
@@ -355,7 +354,7 @@ static int write_counters(struct node_session *session, const struct base_write 
         return base_err_set(err, BASE_E_INVALID,
                             "Conditional updates are not supported on counter tables");
     if (!locks_of_all(what->mutations, &locks))
-        return base_err_set(err, BASE_E_CORRUPT, "write: the mutations are damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
     locks = lock(session, locks);
     base_arena_init(&c.arena);
     base_buf_init(&c.group, SIZE_MAX / 4);
@@ -639,7 +638,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
     pthread_mutex_lock(&node->ddl_mutex);
     int rc =
         atomic_load(&node->elsewhere)
-            ? base_err_set(err, BASE_E_STALE, "the store changed hands")
+            ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
             : base_change_check_guardrails(node->schema, change,
                                            nodei_settings_forbidden_changes(&node->settings), err);
     if (rc == BASE_OK)

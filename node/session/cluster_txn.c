@@ -175,8 +175,7 @@ static void start_next_transaction(struct plain *p)
     if (rc == BASE_OK && p->next < p->count && p->write->what.logged)
         rc = base_err_set(
             &outcome->err, BASE_E_INVALID,
-            "one write of more than %d partitions of transactional tables: commit more "
-            "often",
+            "a write to transactional tables is limited to %d partitions; commit more often",
             BASE_TRANSACTION_PARTITIONS_MAX);
     if (rc == BASE_OK) {
         nodei_transaction_start(p->cluster, &p->transaction);
@@ -193,7 +192,7 @@ static void transaction_done(struct nodei_transaction *t)
     *outcome = t->outcome;
     if (outcome->rc == BASE_E_UNAVAILABLE && p->has_committed) /* not safe to retry blindly */
         outcome->rc = base_err_wrap(&outcome->err, BASE_E_UNKNOWN,
-                                    "partial write: earlier partitions stay written");
+                                    "partial write: earlier partitions remain written");
     p->has_committed = true;
     if (t->outcome.rc == BASE_OK && p->next < p->count)
         start_next_transaction(p);

@@ -313,7 +313,7 @@ static int commit_row_by_row(struct node_session *session, const struct base_sch
         rc = write_unguarded(session, what, err);
     if (rc == BASE_OK || written == 0)
         return rc;
-    return base_err_wrap(err, rc, "partial write: the first %zu of %zu new rows stay inserted",
+    return base_err_wrap(err, rc, "partial write: the first %zu of %zu new rows remain inserted",
                          written, count);
 }
 

@@ -140,7 +140,7 @@ static int stamp_partition(const struct commit *c, struct base_transaction_parti
     const struct base_table *table = base_schema_table_by_id(c->schema, partition.table_id);
     struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .commit_us = c->commit_us};
     if (!table)
-        return base_err_set(err, BASE_E_NOTFOUND, "the table of this write was dropped");
+        return base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
     if (c->is_serializable)
         rule.time = table->options.transactional ? BASE_OVERWRITE_COMMIT_TIME
                                                  : BASE_OVERWRITE_LATER_OF_BOTH;

@@ -99,8 +99,8 @@ static int check_view_readable(struct node_session *session, const struct base_t
     if (rc != BASE_OK || written.pkey.len == 0)
         return rc;
     return base_err_set(err, BASE_E_INVALID,
-                        "a materialized view cannot show what this transaction has written to its "
-                        "table: read the view first, or commit");
+                        "cannot read a materialized view after this transaction has written to its "
+                        "base table; read the view first, or commit");
 }
 
 static int open_stream(struct node_read *read, const struct base_table *table, int consistency,

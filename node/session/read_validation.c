@@ -51,8 +51,8 @@ struct nodei_checked_reads {
 static int conflict(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CONFLICT,
-                        "what this transaction has read was changed by another one: ROLLBACK, and "
-                        "run all of it again");
+                        "another transaction changed data that this transaction has read; ROLLBACK "
+                        "and run the whole transaction again");
 }
 
 static bool is_explicit(enum node_read_scope scope)

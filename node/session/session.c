@@ -110,6 +110,5 @@ int nodei_check_consistency(int consistency, bool is_write, struct base_err *err
             "consistency level %s is only for conditional writes; it cannot be used for this one",
             base_consistency_name(consistency));
     }
-    return base_err_set(err, BASE_E_INVALID, "there is no consistency level with code %d",
-                        consistency);
+    return base_err_set(err, BASE_E_INVALID, "unknown consistency level code %d", consistency);
 }

@@ -27,7 +27,7 @@ static int open_source(struct node_session *session, const struct base_read *cmd
         return rc;
     struct lsm_table *table = lsm_table_find(session->node->store, cmd->table_id);
     rc = table ? lsm_read(table, cmd, true, NULL, 0, NULL, out, err)
-               : base_err_set(err, BASE_E_NOTFOUND, "there is no such table here");
+               : base_err_set(err, BASE_E_NOTFOUND, "the table does not exist on this node");
     nodei_leave(session);
     return rc;
 }
@@ -208,8 +208,8 @@ static int build_if_incomplete(struct node_session *session, const struct base_s
         pthread_mutex_lock(&node->build_mutex);
         rc = node->is_secondary
                  ? base_err_set(err, BASE_E_UNAVAILABLE,
-                                "a reader cannot build it; retry after a process with write "
-                                "permission has opened the store")
+                                "a read-only process cannot build the view; retry after a process "
+                                "with write permission has opened the store")
                  : build(session, schema, view, &p, err);
         pthread_mutex_unlock(&node->build_mutex);
     }

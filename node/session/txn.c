@@ -166,9 +166,9 @@ static int append(struct node_session *session, const struct base_table *table,
     const int consistency =
         txn->count ? stronger_consistency(txn->consistency, what->consistency) : what->consistency;
     if (txn->count && txn->counts != counts) /* Cassandra's rule for batches */
-        return base_err_set(err, BASE_E_INVALID,
-                            "a transaction changes tables of counters or others, not both: commit "
-                            "in between");
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "a transaction cannot modify both counter and non-counter tables; commit in between");
     if (what->bytes && txn->count == 0 && txn->mark_count == 0 &&
         what->mutations.len <= txn->buf.len_max) {
         txn->first = base_shared_acquire(what->bytes);
@@ -247,9 +247,10 @@ int node_write(struct node_session *session, const struct base_table *table,
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK && table->view)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "%.*s.%.*s is a materialized view: write to the table that it shows",
-                          BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+        rc = base_err_set(
+            err, BASE_E_INVALID,
+            "cannot modify materialized view %.*s.%.*s directly; write to its base table",
+            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     bool is_checked = false;
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
         rc = nodei_prepare_access(session, table, true, &is_checked, err);
@@ -260,9 +261,10 @@ int node_write(struct node_session *session, const struct base_table *table,
     else if (is_checked || (session->txn.open && !session->node->backend->evaluates_remotely))
         rc = nodei_evaluate_and_write(session, table, what, current, err);
     else if (session->txn.open)
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "a cluster evaluates a condition at once, so it cannot be part of an SQL "
-                          "transaction: commit first, or use a transactional table");
+        rc = base_err_set(
+            err, BASE_E_INVALID,
+            "a conditional write in a cluster is evaluated immediately, so it cannot be part of an "
+            "SQL transaction; commit first, or use a transactional table");
     else
         rc = write_now(session, table, what, true, current, err);
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
@@ -276,9 +278,9 @@ int nodei_transact(struct node_session *session, struct base_transaction *what,
 {
     if (session->txn.count)
         return base_err_set(err, BASE_E_INVALID,
-                            "BEGIN TRANSACTION is one of its own, and this one of SQL has written "
-                            "already: commit first");
-    int rc = nodei_refuse_unchecked(session, NULL, "BEGIN TRANSACTION of CQL", err);
+                            "CQL BEGIN TRANSACTION is a separate transaction and cannot run after "
+                            "the SQL transaction has written; commit first");
+    int rc = nodei_refuse_unchecked(session, NULL, "CQL BEGIN TRANSACTION", err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     return rc == BASE_OK ? nodei_transact_now(session, what, err) : rc;
@@ -294,10 +296,9 @@ int nodei_transact_now(struct node_session *session, struct base_transaction *wh
         if (rc != BASE_OK)
             return rc;
         if (!backend->transact)
-            return base_err_set(
-                err, BASE_E_INVALID,
-                "a transaction cannot read a transactional table over cassandra://: "
-                "connect with http://, or use BEGIN TRANSACTION of CQL");
+            return base_err_set(err, BASE_E_INVALID,
+                                "a transaction cannot read a transactional table over "
+                                "cassandra://; connect with http://, or use CQL BEGIN TRANSACTION");
         rc = backend->transact(session, what, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;

@@ -78,7 +78,7 @@ void nodei_native_announce(struct node *node, struct repl *repl, uint16_t port)
         native.address_len = 16;
     else
         base_logf(node->log, BASE_LOG_WARN,
-                  "rpc_address %s is no IP address: cannot advertise this node to clients; set "
+                  "rpc_address %s is not an IP address: cannot advertise this node to clients; set "
                   "broadcast_rpc_address to an IP address",
                   address);
     repl_set_native(repl, &native);

@@ -31,7 +31,8 @@ static void put_type(struct nodei_fill *fill, const char *column, const struct b
     base_buf_reset(&fill->row); /* usable as scratch space until the row ends */
     int rc = base_type_print_in_schema(type, &fill->row);
     if (rc != BASE_OK && fill->rc == BASE_OK)
-        fill->rc = base_err_set(fill->err, rc, "system_schema: a type: %s", base_err_words(rc));
+        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
+                                base_err_words(rc));
     nodei_fill_put(fill, column, base_buf_view(&fill->row));
 }
 
@@ -189,7 +190,8 @@ static void put_view(struct nodei_fill *fill, const struct base_table *view,
     base_buf_reset(&fill->row); /* usable as scratch space until the row ends */
     int rc = cql_describe_view_where(view, table, &fill->row);
     if (rc != BASE_OK && fill->rc == BASE_OK)
-        fill->rc = base_err_set(fill->err, rc, "system_schema: a view: %s", base_err_words(rc));
+        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a view: %s",
+                                base_err_words(rc));
     nodei_fill_put(fill, "where_clause", base_buf_view(&fill->row));
     put_table_options(fill, &view->options);
     nodei_fill_end(fill);
@@ -336,8 +338,8 @@ static void put_types(struct nodei_fill *fill, const struct base_keyspace *keysp
             base_buf_reset(&fill->row);
             int rc = base_type_print_in_schema(type->params[k], &fill->row);
             if (rc != BASE_OK && fill->rc == BASE_OK)
-                fill->rc =
-                    base_err_set(fill->err, rc, "system_schema: a type: %s", base_err_words(rc));
+                fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
+                                        base_err_words(rc));
             nodei_fill_element(fill, base_buf_view(&fill->row));
         }
         nodei_fill_collection(fill, "field_types");
@@ -368,7 +370,8 @@ static void put_target(struct nodei_fill *fill, const struct base_table *table,
     if (rc == BASE_OK && word)
         rc = base_buf_put_u8(&fill->row, ')');
     if (rc != BASE_OK && fill->rc == BASE_OK)
-        fill->rc = base_err_set(fill->err, rc, "system_schema: an index: %s", base_err_words(rc));
+        fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format an index: %s",
+                                base_err_words(rc));
     nodei_fill_element(fill, BASE_SLICE_LIT("target"));
     nodei_fill_element(fill, base_buf_view(&fill->row));
 }

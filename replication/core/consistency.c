@@ -35,7 +35,7 @@ int repli_need_of(const struct repl *repl, const struct ring_placement *placemen
     *out = (struct repli_need){.consistency = consistency, .required = 1};
     if (consistency < BASE_CL_ANY || consistency > BASE_CL_LOCAL_ONE) {
         *out = (struct repli_need){0};
-        return base_err_set(err, BASE_E_INVALID, "%d is no consistency level", consistency);
+        return base_err_set(err, BASE_E_INVALID, "invalid consistency level %d", consistency);
     }
     switch ((enum base_consistency)consistency) {
     case BASE_CL_ANY:
@@ -82,11 +82,10 @@ int repli_need_of(const struct repl *repl, const struct ring_placement *placemen
         return BASE_OK;
     }
     *out = (struct repli_need){0};
-    return base_err_set(
-        err, BASE_E_INVALID,
-        "You must use conditional updates for serializable writes: %s is not a level of a "
-        "plain write",
-        base_consistency_name(consistency));
+    return base_err_set(err, BASE_E_INVALID,
+                        "You must use conditional updates for serializable writes: %s is not a "
+                        "valid consistency level for an unconditional write",
+                        base_consistency_name(consistency));
 }
 
 struct repl_read_need repl_read_need(const struct repl *repl,

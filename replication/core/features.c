@@ -101,8 +101,8 @@ int repl_need(const struct repl *repl, enum repl_feature feature, struct base_er
         return BASE_OK;
     size_t count = repl_version_lacking(repl->ring, info->version, lacking, sizeof lacking);
     return base_err_set(err, BASE_E_INVALID,
-                        "%s need version %u of all members, and %zu of %zu do not speak it yet: "
-                        "upgrade %s",
+                        "%s require message version %u on all members, but %zu of %zu do not "
+                        "support it yet; upgrade %s",
                         info->name, info->version, count, repl->ring->member_count, lacking);
 }
 
@@ -147,8 +147,8 @@ int repli_check_cluster_version(const struct repl *repl, struct base_err *err)
     if (repl->version <= repl->config.versions.greatest)
         return BASE_OK;
     return base_err_set(err, BASE_E_VERSION,
-                        "the members of cluster \"%.*s\" all speak version %u of messages and use "
-                        "it, this program speaks %u: upgrade it",
+                        "cluster \"%.*s\" uses message version %u, but this program supports only "
+                        "up to %u; upgrade it",
                         BASE_SLICE_ARG(repl->ring->cluster_name), repl->version,
                         repl->config.versions.greatest);
 }

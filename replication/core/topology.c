@@ -50,7 +50,7 @@ int repli_check_horizon(const struct repl *repl, uint64_t epoch, struct base_err
     if (BASE_LIKELY(epoch >= repl->horizon_epoch))
         return BASE_OK;
     return base_err_set(err, BASE_E_STALE,
-                        "the sender is behind the last repair in the metadata log");
+                        "the sender's metadata epoch is older than the last recorded repair");
 }
 
 bool repli_is_leaving(const struct repl *repl)

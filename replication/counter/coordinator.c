@@ -153,7 +153,7 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
     struct repli_need need;
     *leader = -1;
     if (!base_mutation_decode(&in, m) || !base_mutation_check(m))
-        return refuse(outcome, BASE_E_INVALID, "write: the mutations are damaged");
+        return refuse(outcome, BASE_E_INVALID, "write: malformed mutations");
     const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
     if (!table)
         return refuse(outcome, BASE_E_NOTFOUND, "the table was dropped");
@@ -180,7 +180,8 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
     outcome->required = 1;
     outcome->alive = 0;
     return refuse(outcome, BASE_E_UNAVAILABLE,
-                  "Cannot achieve consistency level ONE: no replica that could count is alive");
+                  "Cannot achieve consistency level ONE: no replica that can lead the counter "
+                  "update is alive");
 }
 
 /* Request completion. */
@@ -242,19 +243,20 @@ static void set_final_error(const struct counter_request *c)
     const struct base_err cause = outcome->err;
     if (!c->maybe_applied && c->applied_count == 0) {
         if (cause.text[0] == 0)
-            (void)base_err_set(&outcome->err, outcome->rc, "counter write: %s; nothing was counted",
+            (void)base_err_set(&outcome->err, outcome->rc,
+                               "counter write: %s; no counter was updated",
                                base_err_words(outcome->rc));
         return;
     }
     const bool late = outcome->rc == BASE_E_TIMEOUT || outcome->rc == BASE_E_UNAVAILABLE ||
                       outcome->rc == BASE_E_STALE;
     outcome->rc = late ? BASE_E_TIMEOUT : BASE_E_UNKNOWN;
-    (void)base_err_set(
-        &outcome->err, outcome->rc,
-        "counter write %s: %u of %u replicas acknowledged it for %s%s%s; it may have "
-        "been counted or not, and repeating it may count twice",
-        late ? "timed out" : "failed", outcome->received, outcome->required,
-        base_consistency_name(c->consistency), cause.text[0] ? ": " : "", cause.text);
+    (void)base_err_set(&outcome->err, outcome->rc,
+                       "counter write %s: %u of %u replicas acknowledged it for %s%s%s; it may "
+                       "have been applied, and retrying may apply it twice",
+                       late ? "timed out" : "failed", outcome->received, outcome->required,
+                       base_consistency_name(c->consistency), cause.text[0] ? ": " : "",
+                       cause.text);
 }
 
 /* Individual mutations. */
@@ -393,7 +395,7 @@ static void start_task(struct repl *repl, struct repli_counter_task *task)
     int rc = repli_counter_find_leader(repl, task->mutation, task->request->consistency,
                                        &task->failed, &m, &leader, &outcome);
     if (rc == BASE_OK && repli_now(repl) >= task->deadline_ns)
-        rc = base_err_set(&outcome.err, BASE_E_TIMEOUT, "no leader was found in time");
+        rc = base_err_set(&outcome.err, BASE_E_TIMEOUT, "timed out looking for a counter leader");
     if (rc != BASE_OK) {
         const struct repli_counter_result result = {.rc = rc,
                                                     .required = outcome.required,
@@ -495,13 +497,13 @@ static int validate_request(struct repl *repl, struct repl_write *write)
         struct base_mutation m;
         int leader;
         if (!base_mutation_decode(&in, &m))
-            return refuse(&write->outcome, BASE_E_INVALID, "write: the mutations are damaged");
+            return refuse(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
         rc = repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
                                        write->what.consistency, NULL, &m, &leader, &write->outcome);
     }
     if (rc == BASE_OK && n != write->what.mutation_count)
         rc = refuse(&write->outcome, BASE_E_INVALID,
-                    "write: the mutations are not as many as was said");
+                    "write: the number of mutations does not match the declared count");
     return rc;
 }
 
@@ -557,8 +559,8 @@ void repli_counter_start(struct repl *repl, struct repl_write *write)
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
     if (rc == BASE_OK && !admitted)
         rc = refuse(&write->outcome, BASE_E_OVERLOADED,
-                    "write: too many requests are in flight on this node; nothing was counted: "
-                    "repeat it later");
+                    "write: too many requests are in flight on this node; no counter was updated; "
+                    "retry later");
     if (rc == BASE_OK) {
         c = new_request(repl, write);
         rc = c ? BASE_OK : BASE_E_NOMEM;
@@ -598,9 +600,9 @@ static void coordinator_close(struct repl *repl)
                 c->tasks[i].local_update->task = NULL;
         }
         c->in_flight = 0;
-        c->write->outcome.rc = base_err_set(&c->write->outcome.err, BASE_E_CLOSED,
-                                            "counter write: this node closes; it may have been "
-                                            "counted or not");
+        c->write->outcome.rc = base_err_set(
+            &c->write->outcome.err, BASE_E_CLOSED,
+            "counter write: this node is shutting down; the update may have been applied");
         complete_request(repl, c);
     }
     free(counters);

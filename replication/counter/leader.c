@@ -305,7 +305,7 @@ static int check_round(struct repl *repl, struct round *r, struct repl_outcome *
         return rc;
     if (!repli_is_self(repl, repl->ring->members[leader].host_id))
         return base_err_set(&outcome->err, BASE_E_STALE,
-                            "this node does not hold the partition, or not yet");
+                            "this node is not (yet) a replica of the partition");
     if (r->schema)
         base_schema_release(r->schema);
     r->schema = base_schema_acquire(repl->schema);
@@ -500,7 +500,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     struct repli_counter_result result = {.required = 1};
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m)) {
         result.rc = BASE_E_CORRUPT;
-        result.text = BASE_SLICE_LIT("the mutation is damaged, or more than one");
+        result.text = BASE_SLICE_LIT("a counter update must consist of exactly one valid mutation");
     } else if (leader->count >= UPDATES_MAX || !repli_admit(repl, cost)) {
         result.rc = BASE_E_OVERLOADED;
         result.text = BASE_SLICE_LIT("too many requests are in flight on this node");

@@ -87,14 +87,15 @@ static void log_skew(struct repl *repl, struct repli_clock *clock, struct base_s
         return;
     if (off_us >= warn_us && (clock->told_ns == 0 || now - clock->told_ns > WARN_INTERVAL_NS)) {
         clock->told_ns = now ? now : 1;
-        base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "clocks: that of %.*s is %.3f s %s the cluster's: the last write wins by clocks, "
-                  "so see to its time service (chronyc tracking, timedatectl)",
-                  BASE_SLICE_ARG(who), (double)off_us / 1e6, ahead_us > 0 ? "ahead of" : "behind");
+        base_logf(
+            repl->ports.log, BASE_LOG_WARN,
+            "clock skew: the clock of %.*s is %.3f s %s the cluster's; conflicting writes are "
+            "resolved by timestamp, so check its time service (chronyc tracking, timedatectl)",
+            BASE_SLICE_ARG(who), (double)off_us / 1e6, ahead_us > 0 ? "ahead of" : "behind");
     } else if (off_us < warn_us / 2 && clock->told_ns) {
         clock->told_ns = 0;
-        base_logf(repl->ports.log, BASE_LOG_INFO, "clocks: that of %.*s is right again",
-                  BASE_SLICE_ARG(who));
+        base_logf(repl->ports.log, BASE_LOG_INFO,
+                  "clock skew: the clock of %.*s is synchronized again", BASE_SLICE_ARG(who));
     }
 }
 
@@ -248,18 +249,19 @@ int repli_clocks_check_writable(const struct repl *repl, struct base_err *err)
     if (repli_is_coordinator_only(repl) && repl->disputed_ns &&
         repli_now(repl) - repl->disputed_ns < MOVED_NS)
         return base_err_set(err, BASE_E_UNAVAILABLE,
-                            "write: the cluster's clocks were just set, or this machine was "
-                            "suspended; nothing was written: try again in a second");
+                            "write: the cluster's clocks were just adjusted, or this machine was "
+                            "suspended; nothing was written; retry in a second");
     const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
     const int64_t ahead_us = own_us(repl) - repl->reference_us;
     if (absolute(ahead_us) <= fail_us)
         return BASE_OK;
-    return base_err_set(err, BASE_E_UNAVAILABLE,
-                        "write: this node's clock is %.3f s %s the cluster's, and "
-                        "clock_offset_fail_threshold is %.3f s; nothing was written, for the last "
-                        "write wins by clocks: set this node's clock right, or write by another",
-                        (double)absolute(ahead_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind",
-                        (double)fail_us / 1e6);
+    return base_err_set(
+        err, BASE_E_UNAVAILABLE,
+        "write: this node's clock is %.3f s %s the cluster's (clock_offset_fail_threshold is %.3f "
+        "s); nothing was written because conflicts are resolved by timestamp; correct the clock or "
+        "use another node",
+        (double)absolute(ahead_us) / 1e6, ahead_us > 0 ? "ahead of" : "behind",
+        (double)fail_us / 1e6);
 }
 
 int64_t repl_clock_ahead_us(const struct repl *repl)

@@ -88,7 +88,7 @@ static void note_reply(struct repl *repl, struct repli_gossip_peer *peer, uint32
         return;
     repli_phi_touch(&peer->phi, repli_now(repl));
     peer->alive_generation = generation;
-    set_liveness(repl, peer, true, "it answers");
+    set_liveness(repl, peer, true, "it responded");
 }
 
 static void note_undelivered(struct repl *repl, struct repli_gossip_peer *peer)
@@ -103,7 +103,7 @@ static void note_undelivered(struct repl *repl, struct repli_gossip_peer *peer)
         peer->suspect = true;
         peer->suspect_ns = repli_now(repl);
     } else if (repli_now(repl) - peer->suspect_ns >= repl->config.gossip_interval_ns / 2) {
-        set_liveness(repl, peer, false, "it cannot be connected to");
+        set_liveness(repl, peer, false, "connection failed");
     }
 }
 
@@ -207,11 +207,11 @@ static void adopt_newer_own_state(struct repl *repl, const struct repli_gossip_s
     struct repli_gossip_state *own = &repl->gossip->own;
     if (!repli_gossip_newer(state, own) || state->generation == UINT32_MAX)
         return;
-    base_logf(
-        repl->ports.log, BASE_LOG_WARN,
-        "gossip: others know generation %u, version %u of this node, which is at %u, %u; going on "
-        "from theirs (is a copy of this node's directory in use elsewhere?)",
-        state->generation, state->version, own->generation, own->version);
+    base_logf(repl->ports.log, BASE_LOG_WARN,
+              "gossip: peers report generation %u, version %u for this node, which is at %u, %u; "
+              "continuing from the reported values (is a copy of this node's data directory in use "
+              "elsewhere?)",
+              state->generation, state->version, own->generation, own->version);
     bool room = state->version < UINT32_MAX / 2; /* the version must never wrap */
     own->generation = state->generation + !room;
     own->version = room ? state->version : 0;
@@ -310,7 +310,7 @@ static void syn_start(struct repl *repl, struct repli_gossip_peer *peer)
     size_t self = repli_gossip_find(gossip, repl->config.host_id);
     if (repli_gossip_is_awaited(repl, peer))
         return;
-    base_trace(repl->ports.log, "exchange with %.*s",
+    base_trace(repl->ports.log, "starting exchange with %.*s",
                BASE_SLICE_ARG(peer_address(repl, peer).address));
     cancel_peer_call(repl, peer);
     peer->syn_ns = repli_now(repl);
@@ -353,7 +353,7 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
     gossip->answering = NULL;
     note_reply(repl, peer, reply->generation);
     if (!readable)
-        base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: an answer cannot be read to its end");
+        base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: received a malformed response");
     if (gossip->body.len == head_len)
         return;
     repl->stats.gossip_bytes += gossip->body.len;
@@ -471,7 +471,7 @@ static void handle_syn(struct repl *repl, struct repl_inbound *in)
 out:
     if (damaged)
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            "gossip: the digests cannot be read");
+                            "gossip: malformed digests");
     else if (rc != BASE_OK)
         repli_reply_failure(repl, in, rc, (struct base_slice){0}, base_err_words(rc));
     else {
@@ -487,7 +487,7 @@ static void handle_ack2(struct repl *repl, struct repl_inbound *in)
     bool fits;
     if (repli_gossip_get_head(repl->gossip, &reader, &cursor, &fits) && fits &&
         !take_entries(repl, &reader, &cursor, NULL, NULL))
-        base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: a message cannot be read to its end");
+        base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: received a malformed message");
     repli_drop(repl, in);
 }
 
@@ -543,9 +543,10 @@ static void convict(struct repl *repl)
     struct repli_gossip *gossip = repl->gossip;
     uint64_t now = repli_now(repl), interval = repl->config.gossip_interval_ns;
     if (gossip->round_ns && now - gossip->round_ns > interval * PAUSE_INTERVALS) {
-        base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "gossip: this node was stopped for %.1f s; nobody is marked down for that",
-                  (double)(now - gossip->round_ns) / 1e9);
+        base_logf(
+            repl->ports.log, BASE_LOG_WARN,
+            "gossip: this node was paused for %.1f s; not marking nodes down because of the pause",
+            (double)(now - gossip->round_ns) / 1e9);
         gossip->spare_until_ns = now + interval * PAUSE_INTERVALS;
     }
     for (size_t i = 0; i < gossip->count; i++) {

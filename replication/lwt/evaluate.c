@@ -146,8 +146,8 @@ static int collect_rows(struct rows *r, struct base_source *source,
         else if (item.before.ts > r->evaluation->newest_us)
             r->evaluation->newest_us = item.before.ts;
     }
-    return rc == BASE_E_CORRUPT ? base_err_set(err, rc, "a condition: a damaged row")
-                                : base_err_no_memory(err, "a condition");
+    return rc == BASE_E_CORRUPT ? base_err_set(err, rc, "evaluate condition: corrupt row")
+                                : base_err_no_memory(err, "condition");
 }
 
 int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,

@@ -293,9 +293,10 @@ static enum repl_answer start_condition(struct repl *repl, struct condition *c)
     }
     int rc = repli_now(repl) >= c->deadline_ns || before ? BASE_E_TIMEOUT : BASE_OK;
     if (repl->closing)
-        rc = base_err_set(&c->store_op.err, BASE_E_CLOSED, "this node closes");
+        rc = base_err_set(&c->store_op.err, BASE_E_CLOSED, "this node is shutting down");
     else if (c->wait.is_late)
-        rc = base_err_set(&c->store_op.err, BASE_E_STALE, "this replica lacks what was decided");
+        rc = base_err_set(&c->store_op.err, BASE_E_STALE,
+                          "this replica is missing a decided Paxos write");
     c->wait = (struct repli_wait){.resume = resume_after_wait};
     if (rc == BASE_OK && BASE_UNLIKELY(repl->undecided) &&
         repl->decisions->read_waits(repl, &c->cmd, &c->wait))
@@ -310,7 +311,8 @@ static enum repl_answer start_condition(struct repl *repl, struct condition *c)
 static enum repl_answer write_or_end(struct repl *repl, struct condition *c, int rc)
 {
     if (rc == BASE_OK && c->epoch < repl->ring->fence)
-        rc = base_err_set(&c->store_op.err, BASE_E_STALE, "owners have changed meanwhile");
+        rc = base_err_set(&c->store_op.err, BASE_E_STALE,
+                          "range ownership changed during the request");
     if (rc == BASE_OK && c->evaluation.holds)
         return submit_write(repl, c);
     if (rc == BASE_OK && c->evaluation.is_stored)
@@ -375,7 +377,7 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
     if (!base_mutation_decode(&reader, &m) || base_reader_left(&reader) > 0 ||
         !base_mutation_check(&m)) {
         *rc = base_err_set(err, BASE_E_CORRUPT,
-                           "the condition's mutation is damaged, or more than one");
+                           "a conditional write must consist of exactly one valid mutation");
         return false;
     }
     const struct base_table *table = base_schema_table_by_id(repl->schema, m.table_id);
@@ -385,12 +387,13 @@ static bool prepare_condition(struct repl *repl, struct condition *c, int *rc, s
     }
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
     if (c->in && c->in->message.epoch < repl->ring->fence) {
-        *rc = base_err_set(err, BASE_E_STALE, "it was planned before owners changed");
+        *rc = base_err_set(err, BASE_E_STALE,
+                           "range ownership changed after the request was planned");
         return false;
     }
     if (c->in && c->in->message.epoch < repl_epoch(repl) &&
         !repli_owns(repl, keyspace, base_token_get(m.pkey.data))) {
-        *rc = base_err_set(err, BASE_E_STALE, "this node does not hold the partition any more");
+        *rc = base_err_set(err, BASE_E_STALE, "this node is no longer a replica of the partition");
         return false;
     }
     *rc = base_conditions_check(c->conditions, table, err);
@@ -448,7 +451,7 @@ static struct condition *read_message(struct repl *repl, struct repl_inbound *in
     struct base_reader reader = base_reader(in->message.body);
     struct base_slice conditions;
     if (!base_get_bytes(&reader, &conditions)) {
-        *rc = base_err_set(err, BASE_E_CORRUPT, "the conditions are cut");
+        *rc = base_err_set(err, BASE_E_CORRUPT, "truncated conditions");
         return NULL;
     }
     struct condition *c = new_condition(
@@ -469,7 +472,8 @@ static void handle_write_if(struct repl *repl, struct repl_inbound *in)
     if (rc == BASE_OK) {
         admitted = repl->lwt->count < CONDITIONS_MAX && repli_admit(repl, cost);
         if (!admitted)
-            rc = base_err_set(&err, BASE_E_OVERLOADED, "too many conditions wait here");
+            rc = base_err_set(&err, BASE_E_OVERLOADED,
+                              "too many conditional writes are queued on this node");
     }
     if (rc == BASE_OK)
         c = read_message(repl, in, &rc, &err);
@@ -586,18 +590,17 @@ static void client_ended(struct repl *repl, struct client *client, const struct 
         if (code == BASE_E_CONDITION) {
             client->write->current = verdict->current;
             (void)base_err_set(&outcome->err, code,
-                               "the condition does not hold; nothing was written");
+                               "the condition was not met; nothing was written");
         } else if (code == BASE_E_TIMEOUT) {
             (void)base_err_set(&outcome->err, code,
-                               "conditional write timed out: the replica did not answer in time; "
-                               "the row may have been "
-                               "written or may still be, and repeating the statement would find "
-                               "it: read it to know");
+                               "conditional write timed out waiting for the replica; the row may "
+                               "have been written or may still be written, and a retry would then "
+                               "see it; read the row to check");
         } else if (code != BASE_OK) {
             (void)base_err_set(
-                &outcome->err, code, "conditional write: the replica said: %s%s%.*s; %s",
+                &outcome->err, code, "conditional write failed on the replica: %s%s%.*s; %s",
                 base_err_words(rc), verdict->text.len ? ": " : "", BASE_SLICE_ARG(verdict->text),
-                code == BASE_E_UNKNOWN ? "the row may have been written: read it to know"
+                code == BASE_E_UNKNOWN ? "the row may have been written; read it to check"
                                        : "nothing was written");
         }
         complete_client(repl, client, code);
@@ -627,7 +630,7 @@ static void client_call_done(struct repl *repl, struct repli_call *call, int rc,
     } else if (rc == BASE_OK && !decode_response(response->body, &verdict)) {
         verdict = (struct verdict){.rc = BASE_E_CORRUPT, .maybe_written = true};
     } else if (rc == BASE_E_UNAVAILABLE) {
-        verdict.text = BASE_SLICE_LIT("it was not reached");
+        verdict.text = BASE_SLICE_LIT("the replica is unreachable");
     }
     client_ended(repl, client, &verdict);
 }
@@ -637,8 +640,8 @@ static void client_timed_out(struct repl *repl, struct repli_timer *timer)
     struct client *client = BASE_CONTAINER(timer, struct client, timer);
     BASE_ASSERT(client->write && client->local);
     (void)base_err_set(&client->write->outcome.err, BASE_E_TIMEOUT,
-                       "conditional write timed out; the row may have been written or may "
-                       "still be, and repeating the statement would find it: read it to know");
+                       "conditional write timed out; the row may have been written or may still be "
+                       "written, and a retry would then see it; read the row to check");
     client->write->outcome.alive = 1;
     /* The local replica continues with the request and frees `client` when it completes. */
     complete_client(repl, client, BASE_E_TIMEOUT);
@@ -654,14 +657,16 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
     struct repli_need need;
     if (write->what.mutation_count != 1 || !base_mutation_decode(&reader, &m) ||
         base_reader_left(&reader) > 0 || !base_mutation_check(&m)) {
-        *rc = base_err_set(err, BASE_E_INVALID, "a condition is about one partition: one mutation");
+        *rc = base_err_set(
+            err, BASE_E_INVALID,
+            "a conditional write must consist of one valid mutation of a single partition");
         return -1;
     }
     const struct base_table *table = base_schema_table_by_id(repl->schema, m.table_id);
     if (!table) {
         *rc = base_err_set(
             err, BASE_E_STALE,
-            "the table of this write is not in the schema any more; prepare the statement again");
+            "the target table is no longer in the schema; prepare the statement again");
         return -1;
     }
     const struct ring_placement *placement =
@@ -687,7 +692,7 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
          !repl_is_alive(repl, repl->ring->members[range->write.members[0]].host_id))) {
         write->outcome.required = 1;
         *rc = base_err_set(err, BASE_E_UNAVAILABLE,
-                           "the partition's only replica is not alive; nothing was written");
+                           "the partition's only replica is down; nothing was written");
     }
     return *rc == BASE_OK ? range->write.members[0] : -1;
 }
@@ -775,7 +780,7 @@ static void begin_client(struct repl *repl, struct repl_write *write, uint64_t d
         if (!admitted)
             rc = base_err_set(err, BASE_E_OVERLOADED,
                               "write: too many requests are in flight on this node; nothing was "
-                              "written: repeat it later");
+                              "written; retry later");
     }
     if (rc == BASE_OK) {
         client = new_client(repl, write);
@@ -833,7 +838,7 @@ static void lwt_close(struct repl *repl)
         if (client->write) {
             (void)base_err_set(
                 &client->write->outcome.err, BASE_E_CLOSED,
-                "conditional write: this node closes; the row may have been written");
+                "conditional write: this node is shutting down; the row may have been written");
             complete_client(repl, client, BASE_E_CLOSED);
         }
         client_free(repl, client);

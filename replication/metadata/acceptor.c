@@ -136,7 +136,7 @@ static void refuse(struct repl *repl, struct repli_acceptor_request *request, in
 {
     struct repli_acceptor_response with = {
         .rc = rc, .text = text, .promised = acceptor_of(repl)->now.promised};
-    base_trace(repl->ports.log, "entry %llu: round %llu refused: %s",
+    base_trace(repl->ports.log, "entry %llu: round %llu rejected: %s",
                (unsigned long long)request->epoch, (unsigned long long)request->ballot.round, text);
     respond(repl, request, &with);
 }
@@ -181,15 +181,15 @@ static int check_request(struct repl *repl, const struct repli_acceptor_request 
         return BASE_E_STOPPED;
     if (request->kind == REPLI_ACCEPTOR_FOLLOW)
         return BASE_OK;
-    *text = request->epoch <= repl_epoch(repl) ? "the entry is decided"
-                                               : "this node has not applied the entry before";
+    *text = request->epoch <= repl_epoch(repl) ? "the entry is already decided"
+                                               : "this node has not applied the previous entry";
     if (request->epoch != repl_epoch(repl) + 1)
         return BASE_E_STALE;
     /* non-voters may vote too, but only a quorum recovery needs them */
-    *text = "this node is no member";
+    *text = "this node is not a member";
     if (repli_self(repl) < 0)
         return BASE_E_INVALID;
-    *text = "promised to a greater ballot";
+    *text = "already promised a higher ballot";
     if (repli_ballot_compare(&request->ballot, &a->now.promised) < 0)
         return BASE_E_BUSY;
     return BASE_OK;
@@ -228,7 +228,7 @@ static int check_value(struct repl *repl, const struct repli_acceptor_request *r
     }
     if (rc != BASE_E_NOMEM)
         base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "metadata: refused to accept an entry that cannot be applied: %s", err.text);
+                  "metadata: rejected an entry that cannot be applied: %s", err.text);
     *text = "the entry cannot be applied";
     return rc == BASE_E_NOMEM ? rc : BASE_E_INVALID;
 }
@@ -267,9 +267,9 @@ static void put_ended(struct repl *repl)
     repl->meta_ops--;
     if (a->put.rc != BASE_OK) {
         base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "metadata: a vote could not be made durable and is refused: %s",
+                  "metadata: cannot persist a vote, rejecting the request: %s",
                   a->put.err.text[0] ? a->put.err.text : base_err_words(a->put.rc));
-        refuse(repl, dequeue(a), BASE_E_STOPPED, "the vote could not be made durable");
+        refuse(repl, dequeue(a), BASE_E_STOPPED, "cannot persist the vote");
         return;
     }
     struct repli_acceptor_record old = a->now;
@@ -279,7 +279,7 @@ static void put_ended(struct repl *repl)
     bool votes =
         a->first->kind == REPLI_ACCEPTOR_PREPARE || a->first->kind == REPLI_ACCEPTOR_ACCEPT;
     if (votes && (a->first->epoch <= repl_epoch(repl) || repl->metadata->learner.current))
-        refuse(repl, dequeue(a), BASE_E_STALE, "the entry is decided");
+        refuse(repl, dequeue(a), BASE_E_STALE, "the entry is already decided");
     else
         grant_first(repl);
 }
@@ -300,7 +300,7 @@ static bool process_first(struct repl *repl)
     struct repli_acceptor_request *request = a->first;
     const char *text;
     if (request->in && repli_is_expired(repl, request->in)) {
-        refuse(repl, dequeue(a), BASE_E_TIMEOUT, "too late");
+        refuse(repl, dequeue(a), BASE_E_TIMEOUT, "the request has expired");
         return true;
     }
     record_clear_if_stale(repl); /* an earlier response may have advanced the epoch */
@@ -350,7 +350,7 @@ void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *req
     BASE_ASSERT(request->answered && !request->next);
     BASE_ASSERT(request->kind != REPLI_ACCEPTOR_ACCEPT || request->value.len > 0);
     if (a->waiting >= WAITING_MAX) {
-        refuse(repl, request, BASE_E_OVERLOADED, "too many proposals wait here");
+        refuse(repl, request, BASE_E_OVERLOADED, "too many proposals are queued on this node");
         return;
     }
     *a->last = request;
@@ -442,7 +442,7 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
         repli_acceptor_submit(repl, request);
     else
         refuse(repl, request, rc,
-               rc == BASE_E_INVALID ? "this node is of another cluster" : base_err_words(rc));
+               rc == BASE_E_INVALID ? "this node belongs to another cluster" : base_err_words(rc));
 }
 
 /* Lifecycle. */
@@ -458,7 +458,7 @@ int repli_acceptor_open(struct repl *repl, struct base_slice record, struct base
         return BASE_OK;
     int rc = record_decode(record, &a->now);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "metadata: the record of this node's votes: %s",
+        return base_err_set(err, rc, "metadata: cannot read this node's vote record: %s",
                             base_err_words(rc));
     if (a->now.epoch > repl_epoch(repl) + 1)
         return base_err_set(err, BASE_E_CORRUPT,
@@ -473,7 +473,7 @@ void repli_acceptor_close(struct repl *repl)
     struct repli_acceptor *a = acceptor_of(repl);
     BASE_ASSERT(!a->putting);
     while (a->first)
-        refuse(repl, dequeue(a), BASE_E_CLOSED, "this node is closing");
+        refuse(repl, dequeue(a), BASE_E_CLOSED, "this node is shutting down");
     base_buf_fini(&a->now.value);
     base_buf_fini(&a->written.value);
     base_buf_fini(&a->bytes);

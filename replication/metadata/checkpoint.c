@@ -158,15 +158,15 @@ int repli_incoming_decode(const struct repli_incoming *incoming, struct base_uui
     int rc = base_get_bytes(&in, &schema_bytes) && base_get_bytes(&in, &ring_bytes) &&
                      !base_reader_left(&in)
                  ? base_schema_decode(schema_bytes, schema, err)
-                 : base_err_set(err, BASE_E_CORRUPT, "a checkpoint that is none");
+                 : base_err_set(err, BASE_E_CORRUPT, "malformed checkpoint");
     if (rc == BASE_OK)
         rc = ring_state_decode(ring_bytes, ring, err);
     if (rc == BASE_OK && ((*schema)->epoch != incoming->epoch ||
                           (*ring)->epoch != incoming->epoch || (*ring)->member_count == 0))
-        rc = base_err_set(err, BASE_E_CORRUPT, "a checkpoint whose parts do not fit");
+        rc = base_err_set(err, BASE_E_CORRUPT, "checkpoint has an inconsistent schema or ring");
     if (rc == BASE_OK && !base_uuid_equal(cluster_id, any) &&
         !base_uuid_equal((*ring)->cluster_id, cluster_id))
-        rc = base_err_set(err, BASE_E_INVALID, "a checkpoint of another cluster");
+        rc = base_err_set(err, BASE_E_INVALID, "checkpoint belongs to another cluster");
     if (rc == BASE_OK)
         return BASE_OK;
     if (*schema)

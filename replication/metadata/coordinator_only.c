@@ -158,7 +158,8 @@ static int adopt_contact_location(struct repl *repl, struct base_err *err)
     struct repli_coordinator_only *g = repl->coordinator_only;
     const int member = ring_member_find(repl->ring, g->contact_id);
     if (member < 0)
-        return base_err_set(err, BASE_E_UNAVAILABLE, "the contact is not a member of the cluster");
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "the contact point is not a member of the cluster");
     const struct ring_member *m = &repl->ring->members[member];
     BASE_ASSERT(m->dc.len <= sizeof g->dc && m->rack.len <= sizeof g->rack);
     memcpy(g->dc, m->dc.data, m->dc.len);
@@ -188,10 +189,10 @@ static int check_configured_dc(const struct repl *repl, struct base_err *err)
         if (find_member_in_dc(ring, ring->members[i].dc) == i)
             len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len ? ", " : "",
                                     BASE_SLICE_ARG(ring->members[i].dc));
-    return base_err_set(err, BASE_E_CONFIG,
-                        "the cluster has no data centre \"%.*s\": it has %s (names are "
-                        "case-sensitive)",
-                        BASE_SLICE_ARG(repl->config.dc), names);
+    return base_err_set(
+        err, BASE_E_CONFIG,
+        "data centre \"%.*s\" does not exist; the cluster has %s (names are case-sensitive)",
+        BASE_SLICE_ARG(repl->config.dc), names);
 }
 
 /* Marks the node ready if invariant 1 is satisfied. Otherwise it may schedule another attempt. */
@@ -216,13 +217,13 @@ static void update_readiness(struct repl *repl)
         return;
     }
     if (repl->config.clock_fail_ns && !repl->own_clock.known) {
-        set_status_text(repl, "waiting for the contact to measure the cluster's time");
+        set_status_text(repl, "waiting for the contact point to measure the cluster's time");
         g->liveness_wanted = true;
         repli_timer_arm_after(repl, &g->timer, CLOCK_POLL_NS);
         return;
     }
     g->ready = true;
-    set_status_text(repl, "coordinates");
+    set_status_text(repl, "ready as a coordinator-only node");
     base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: coordinator-only node of \"%.*s\" %s",
               BASE_SLICE_ARG(repl->ring->cluster_name), g->text);
     if (repl->ports.changed)
@@ -310,7 +311,7 @@ static void record_attempt(struct repl *repl, bool good, const struct base_messa
             g->checked_ns = g->sweep_began_ns;
         next_contact(repl);
         if (!g->ready)
-            set_status_text(repl, "no contact has answered");
+            set_status_text(repl, "no contact point has responded");
     }
 }
 
@@ -528,7 +529,7 @@ int repli_coordinator_only_check_contacts(struct repl *repl, bool *is_outdated,
     if (!*is_outdated || (g->attempts < contact_count(repl) && g->checked_ns <= g->liveness_ns))
         return BASE_OK;
     return base_err_set(err, BASE_E_UNAVAILABLE,
-                        "no node of the cluster responds: check that the nodes are running");
+                        "no node of the cluster is responding; check that the nodes are running");
 }
 
 /* A member that was reported alive may have been stopped because one that was reported dead is
@@ -635,9 +636,9 @@ static void on_propose_response(struct repl *repl, struct repli_call *call, int 
             rc = BASE_E_UNKNOWN;
         if (!text.len)
             text = rc == BASE_E_UNKNOWN
-                       ? BASE_SLICE_LIT(
-                             "the contact did not answer in time: the change may still happen")
-                       : BASE_SLICE_LIT("no contact could be reached: nothing was changed");
+                       ? BASE_SLICE_LIT("timed out waiting for the contact point; the change may "
+                                        "still take effect")
+                       : BASE_SLICE_LIT("no contact point is reachable; nothing was changed");
         set_outcome(gc->change, rc, text);
         change_end(gc);
     }
@@ -710,7 +711,7 @@ static int coordinator_only_open(struct repl *repl, struct base_err *err)
     g->timer.fired = timer_fired;
     g->poll.fired = poll_fired;
     repli_incoming_init(&g->incoming);
-    set_status_text(repl, "asking for the cluster");
+    set_status_text(repl, "connecting to the cluster");
     return BASE_OK;
 }
 
@@ -729,7 +730,8 @@ static void coordinator_only_close(struct repl *repl)
     while (g->changes) {
         struct forwarded_change *gc = g->changes;
         if (!repli_timer_is_armed(&gc->timer)) {
-            static const char asked[] = "this node is shutting down: the change may still happen";
+            static const char asked[] =
+                "this node is shutting down; the change may still take effect";
             set_outcome(gc->change, BASE_E_UNKNOWN, base_slice_str(asked));
         }
         change_end(gc);

@@ -164,11 +164,10 @@ void repli_seed_handle(struct repl *repl, struct repl_inbound *in)
     }
     if (repli_is_self(repl, in->message.sender) &&
         !base_slice_equal(card.address, repl->own_address))
-        base_logf(
-            repl->ports.log, BASE_LOG_WARN,
-            "cluster: a node at %.*s runs with this node's host id: one of the two has a copy "
-            "of the other's data directory",
-            BASE_SLICE_ARG(card.address));
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "cluster: the node at %.*s has the same host id as this node: one of them uses a "
+                  "copy of the other's data directory",
+                  BASE_SLICE_ARG(card.address));
     if (base_uuid_equal(card.cluster_id, zero_id))
         yield_to_founder(repl, in->message.sender, &card);
     base_buf_init(&body, 1024);
@@ -197,7 +196,7 @@ static void on_follow_persisted(struct repl *repl, struct repli_acceptor_request
     if (answer->rc == BASE_OK)
         fetch_log(repl);
     else if (answer->rc != BASE_E_CLOSED)
-        repli_join_refuse(repl, "the cluster's id could not be made durable: %s", answer->text);
+        repli_join_refuse(repl, "cannot persist the cluster id: %s", answer->text);
 }
 
 /* Persists the ID of the cluster in `card` and starts fetching its log (invariants 3 and 4). */
@@ -219,17 +218,17 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
     }
     if (!base_uuid_equal(before, zero_id)) {
         repli_join_refuse(repl,
-                          "this directory has a part of another cluster's metadata log than that "
-                          "of %.*s: start with a new one",
+                          "this data directory contains part of the metadata log of a cluster that "
+                          "%.*s does not belong to; start with an empty data directory",
                           BASE_SLICE_ARG(card->address));
         return;
     }
     if (repl_epoch(repl) > 0) {
-        repli_join_refuse(repl,
-                          "this directory has a schema of its own, and %.*s is in a cluster: "
-                          "tables cannot be brought along; start with "
-                          "a new directory, or without seeds",
-                          BASE_SLICE_ARG(card->address));
+        repli_join_refuse(
+            repl,
+            "this data directory has its own schema, and %.*s belongs to a cluster: a node cannot "
+            "join with existing tables; start with an empty data directory, or without seeds",
+            BASE_SLICE_ARG(card->address));
         return;
     }
     struct repli_acceptor_request *request = repli_acceptor_request_new(REPLI_ACCEPTOR_FOLLOW);
@@ -321,7 +320,7 @@ static void form_if_allowed(struct repl *repl)
     if (repl->config.replace.len && now - form->began_ns >= CONTACT_NS && !has_other_seeds(repl))
         repli_join_refuse(repl,
                           "cannot replace %.*s: this node has no seed other than itself, and no "
-                          "member has contacted it; name a live member in --seeds",
+                          "member has contacted it; specify a live member in --seeds",
                           BASE_SLICE_ARG(repl->config.replace));
     if (!may_form(repl) || now < form->yield_until_ns)
         return;
@@ -346,7 +345,7 @@ static void note_rejection(struct repl *repl, struct repli_seed *seed)
         return;
     if (repli_get_connect_error(repl, repl->config.seeds[index], &err) == BASE_E_UNAUTHORIZED) {
         if (seed->state != REPLI_SEED_REJECTS)
-            base_logf(repl->ports.log, BASE_LOG_ERROR, "cluster: seed %.*s rejects this node: %s",
+            base_logf(repl->ports.log, BASE_LOG_ERROR, "cluster: seed %.*s rejected this node: %s",
                       BASE_SLICE_ARG(repl->config.seeds[index]), err.text);
         seed->state = REPLI_SEED_REJECTS;
     } else if (seed->state == REPLI_SEED_REJECTS) {
@@ -373,10 +372,10 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
                               "copy of that node's",
                               BASE_SLICE_ARG(card.address));
     } else if (!base_slice_equal(card.cluster_name, repl->config.cluster_name)) {
-        repli_join_refuse(repl,
-                          "seed %.*s is of cluster \"%.*s\", this node is configured for \"%.*s\"",
-                          BASE_SLICE_ARG(card.address), BASE_SLICE_ARG(card.cluster_name),
-                          BASE_SLICE_ARG(repl->config.cluster_name));
+        repli_join_refuse(
+            repl, "seed %.*s belongs to cluster \"%.*s\", but this node is configured for \"%.*s\"",
+            BASE_SLICE_ARG(card.address), BASE_SLICE_ARG(card.cluster_name),
+            BASE_SLICE_ARG(repl->config.cluster_name));
     } else if (!base_uuid_equal(card.cluster_id, zero_id)) {
         follow_cluster(repl, reply, &card);
     } else {
@@ -426,18 +425,17 @@ void repli_form_begin(struct repl *repl)
     form->began_ns = repli_now(repl);
     form->rounds = 0;
     if (repl->config.replace.len && !has_other_seeds(repl))
-        base_logf(
-            repl->ports.log, BASE_LOG_WARN,
-            "cluster: this node is to replace %.*s and has no seed other than itself: waiting "
-            "for a member to contact it",
-            BASE_SLICE_ARG(repl->config.replace));
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "cluster: this node is configured to replace %.*s but has no seed other than "
+                  "itself; waiting for a member to contact it",
+                  BASE_SLICE_ARG(repl->config.replace));
     if (form->count == 0 && repl->config.replace.len)
         repli_join_enter(repl, REPLI_JOIN_DISCOVERING, "waiting for a member to contact this node");
     else if (form->count == 0)
-        repli_join_enter(repl, REPLI_JOIN_DISCOVERING, "forming a cluster of its own");
+        repli_join_enter(repl, REPLI_JOIN_DISCOVERING, "forming a new cluster");
     else
         repli_join_enter(repl, REPLI_JOIN_DISCOVERING,
-                         "looking for cluster \"%.*s\": asking the seeds (%.*s%s)",
+                         "looking for cluster \"%.*s\": contacting the seeds (%.*s%s)",
                          BASE_SLICE_ARG(repl->config.cluster_name),
                          BASE_SLICE_ARG(repl->config.seeds[0]), form->count > 1 ? ", …" : "");
     form->timer.fired = timer_fired;

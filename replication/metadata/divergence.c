@@ -95,9 +95,9 @@ static void give_up(struct repl *repl)
     char id[37];
     if (repli_is_coordinator_only(repl)) {
         snprintf(d->objection, sizeof d->objection,
-                 "the schema that this connection knows has diverged from the cluster's, probably "
-                 "because the cluster was restored from a backup: close all connections to it and "
-                 "connect again");
+                 "this connection's schema has diverged from the cluster's, probably because the "
+                 "cluster was restored from a backup; close all connections to the cluster and "
+                 "reconnect");
         if (repl->ports.changed)
             repl->ports.changed(repl->ports.ctx);
         return;
@@ -137,10 +137,11 @@ static void record_conflict(struct repl *repl, const struct ring_member *member)
                 break;
         }
     } else if (!repli_divergence_involves(repl, member->host_id)) {
-        base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "metadata: the logs of this node and of %.*s have diverged; the two exchange no "
-                  "data, and the one in the minority stops and says how to recover it",
-                  BASE_SLICE_ARG(member->address));
+        base_logf(
+            repl->ports.log, BASE_LOG_WARN,
+            "metadata: the logs of this node and of %.*s have diverged; the two nodes exchange no "
+            "data, and the one in the minority will stop and log recovery instructions",
+            BASE_SLICE_ARG(member->address));
     }
     d->count += at == d->count;
     d->conflicts[at] = (struct conflict){member->host_id, repli_now(repl)};

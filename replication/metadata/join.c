@@ -102,8 +102,8 @@ static void on_retirement_persisted(struct repl *repl, struct repli_acceptor_req
 {
     (void)request;
     if (answer->rc != BASE_OK && answer->rc != BASE_E_CLOSED)
-        base_logf(repl->ports.log, BASE_LOG_WARN, "cluster: that this node is out is not kept: %s",
-                  answer->text);
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "cluster: cannot persist the removal of this node: %s", answer->text);
 }
 
 /* Permanently retires this data directory after the node has ceased to be a member, because its
@@ -115,16 +115,15 @@ static void retire_permanently(struct repl *repl)
         request->answered = on_retirement_persisted;
         repli_acceptor_submit(repl, request);
     }
-    repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no member any more");
+    repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no longer a member");
 }
 
 void repli_join_shut_out(struct repl *repl)
 {
-    repli_join_refuse(repl,
-                      "while this node was away its cluster lost a majority, and the surviving "
-                      "members continued without it (ringlet cluster recover): it has been removed "
-                      "permanently. To join again, start it with an empty data directory; keep "
-                      "this one if it may have rows that no other node has");
+    repli_join_refuse(repl, "this node has been removed permanently: while it was down, its "
+                            "cluster lost a majority and the surviving members continued without "
+                            "it (ringlet cluster recover). To rejoin, start it with an empty data "
+                            "directory; keep this one if it may have rows that no other node has");
     retire_permanently(repl);
 }
 
@@ -384,8 +383,8 @@ static void step_as_joining(struct repl *repl, const struct ring_member *self)
     repl->join->is_bootstrapping = !self->left_out;
     if (repl->join->phase != REPLI_JOIN_COPYING)
         repli_join_enter(repl, REPLI_JOIN_COPYING,
-                         self->left_out ? "cluster \"%.*s\" repaired without this node while it "
-                                          "was away: streaming its rows again"
+                         self->left_out ? "cluster \"%.*s\" was repaired without this node while "
+                                          "it was down: streaming its rows again"
                                         : "joining cluster \"%.*s\": streaming rows",
                          BASE_SLICE_ARG(repl->ring->cluster_name));
     if (repli_join_owns_host_id(repl))
@@ -407,8 +406,8 @@ static void warn_of_loss(struct repl *repl, uint16_t other)
                      placement->ranges[i].read.members[0] == other;
         if (alone)
             base_logf(repl->ports.log, BASE_LOG_WARN,
-                      "cluster: of keyspace %.*s %zu of %zu ranges have no other replica than the "
-                      "member that is replaced: their rows are lost",
+                      "cluster: keyspace %.*s: the replaced member is the only replica of %zu of "
+                      "%zu ranges; their rows are lost",
                       BASE_SLICE_ARG(keyspace->name), alone, placement->range_count);
     }
 }
@@ -425,7 +424,7 @@ static void replace(struct repl *repl)
     if (!j->replace_since_ns)
         j->replace_since_ns = repli_now(repl);
     if (other < 0) {
-        repli_join_refuse(repl, "replace: %s is no member of the cluster", name);
+        repli_join_refuse(repl, "cannot replace %s: it is not a member of the cluster", name);
     } else if (!repl_is_alive(repl, ring->members[other].host_id)) {
         if (!claim_address(repl, other))
             return;
@@ -442,7 +441,8 @@ static void replace(struct repl *repl)
     } else if (repli_now(repl) - j->replace_since_ns < REPLACE_WAIT_NS) {
         repli_join_step_after(repl, RETRY_NS);
     } else {
-        repli_join_refuse(repl, "replace: %s is alive: decommission it, or stop it first", name);
+        repli_join_refuse(repl, "cannot replace %s: it is alive; decommission it, or stop it first",
+                          name);
     }
 }
 
@@ -459,14 +459,14 @@ static void wait_for_address(struct repl *repl, const struct ring_member *other)
     }
     if (other->state == RING_MEMBER_NORMAL) {
         repli_join_refuse(repl,
-                          "address %.*s is that of member %s: start it with its own data "
-                          "directory, or, if that is lost, with --replace=%.*s and an empty one",
+                          "address %.*s belongs to member %s; start this node with that member's "
+                          "data directory or, if it is lost, with --replace=%.*s and an empty one",
                           BASE_SLICE_ARG(other->address), text, BASE_SLICE_ARG(other->address));
         return;
     }
     repli_join_enter(repl, REPLI_JOIN_PROPOSING,
-                     "joining cluster \"%.*s\": waiting until member %s, which was at this address "
-                     "and did not finish its join, is out (at once: removenode)",
+                     "joining cluster \"%.*s\": waiting for the removal of member %s, which had "
+                     "this address and did not finish joining (use removenode to remove it now)",
                      BASE_SLICE_ARG(repl->ring->cluster_name), text);
     repli_join_step_after(repl, RETRY_NS);
 }
@@ -482,13 +482,14 @@ static void step_as_non_member(struct repl *repl)
                          BASE_SLICE_ARG(repl->ring->cluster_name));
         retire_permanently(repl);
     } else if (j->phase == REPLI_JOIN_MEMBER || j->phase == REPLI_JOIN_CHECKING) {
-        repli_join_refuse(repl, "this node was taken out of the cluster: to join again, start it "
-                                "with an empty data directory");
+        repli_join_refuse(repl, "this node was removed from the cluster; to rejoin, start it with "
+                                "an empty data directory");
         retire_permanently(repl);
     } else if (j->joins >= JOINS_MAX && j->phase != REPLI_JOIN_PROPOSING) {
-        repli_join_refuse(repl,
-                          "the members took this node's join back %u times: it seems dead to them",
-                          j->joins);
+        repli_join_refuse(
+            repl,
+            "the cluster cancelled this node's join %u times because the members consider it down",
+            j->joins);
     } else if (other >= 0 && !repl->config.replace.len) {
         wait_for_address(repl, &repl->ring->members[other]);
     } else {
@@ -634,7 +635,7 @@ static bool advance_catch_up(struct repl *repl)
         return true;
     if (!j->catch_up_until_ns) {
         j->catch_up_until_ns = repli_now(repl) + CATCH_UP_NS;
-        repli_join_enter(repl, REPLI_JOIN_CHECKING, "asking the other members what was missed");
+        repli_join_enter(repl, REPLI_JOIN_CHECKING, "catching up with the other members");
         query_member_epochs(repl);
     }
     for (size_t i = 0; i < REPLI_CATCH_UP_CALLS_MAX; i++)
@@ -654,8 +655,10 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
     const char *objection = repli_divergence_get_objection(repl);
     if (!repli_join_owns_host_id(repl)) {
         if (j->phase != REPLI_JOIN_CHECKING)
-            repli_join_enter(repl, REPLI_JOIN_CHECKING, "this node was at %.*s: asking there",
-                             BASE_SLICE_ARG(self->address));
+            repli_join_enter(
+                repl, REPLI_JOIN_CHECKING,
+                "checking whether a node is still running at this node's previous address %.*s",
+                BASE_SLICE_ARG(self->address));
         check_old_address(repl, self->address);
         return;
     }
@@ -669,7 +672,8 @@ static void step_as_member(struct repl *repl, const struct ring_member *self)
         !advance_catch_up(repl))
         return;
     if (self->state == RING_MEMBER_LEAVING && j->phase != REPLI_JOIN_LEAVING)
-        repli_join_enter(repl, REPLI_JOIN_LEAVING, "leaving cluster \"%.*s\": its rows are moving",
+        repli_join_enter(repl, REPLI_JOIN_LEAVING,
+                         "leaving cluster \"%.*s\": streaming rows to other nodes",
                          BASE_SLICE_ARG(repl->ring->cluster_name));
     else if (self->state == RING_MEMBER_NORMAL && j->phase != REPLI_JOIN_MEMBER)
         repli_join_enter(repl, REPLI_JOIN_MEMBER, "member of cluster \"%.*s\"",
@@ -694,7 +698,7 @@ static void await_removal(struct repl *repl)
     if (repl->join->phase != REPLI_JOIN_COPYING)
         repli_join_enter(
             repl, REPLI_JOIN_COPYING,
-            "joining cluster \"%.*s\": waiting until this node's cancelled join is undone",
+            "joining cluster \"%.*s\": waiting for this node's cancelled join to be rolled back",
             BASE_SLICE_ARG(repl->ring->cluster_name));
     repl->join->is_bootstrapping = true;
     poll_member_epoch(repl);
@@ -725,12 +729,13 @@ static void step(struct repl *repl)
         return;
     repli_form_stop(repl);
     if (!base_slice_equal(ring->cluster_name, repl->config.cluster_name))
-        repli_join_refuse(
-            repl,
-            "this directory belongs to cluster \"%.*s\", this node is configured for \"%.*s\"",
-            BASE_SLICE_ARG(ring->cluster_name), BASE_SLICE_ARG(repl->config.cluster_name));
+        repli_join_refuse(repl,
+                          "this data directory belongs to cluster \"%.*s\", but this node is "
+                          "configured for \"%.*s\"",
+                          BASE_SLICE_ARG(ring->cluster_name),
+                          BASE_SLICE_ARG(repl->config.cluster_name));
     else if (!base_uuid_equal(followed, zero_id) && !base_uuid_equal(followed, ring->cluster_id))
-        repli_join_refuse(repl, "the metadata log that was fetched is another cluster's");
+        repli_join_refuse(repl, "the fetched metadata log belongs to another cluster");
     else if (self >= 0 && ring->members[self].gone && !was_full_member(j))
         await_removal(repl);
     else if (self >= 0 && ring->members[self].state != RING_MEMBER_JOINING)
@@ -777,9 +782,9 @@ static void join_start(struct repl *repl)
     if (repli_is_coordinator_only(repl))
         return;
     if (repli_acceptor_has_ended(repl)) {
-        repli_join_refuse(repl, "this node was permanently removed from its cluster, or has left "
-                                "it: to join again, start it with an empty data directory");
-        repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no member any more");
+        repli_join_refuse(repl, "this node has left its cluster or was permanently removed; to "
+                                "rejoin, start it with an empty data directory");
+        repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no longer a member");
         return;
     }
     repli_join_schedule_monitor(repl);

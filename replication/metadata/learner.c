@@ -131,7 +131,7 @@ const char *repli_learner_failure(const struct repl *repl)
 static void schedule_retry(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
-    snprintf(l->failure, sizeof l->failure, "%s %llu could not be made durable: %.180s",
+    snprintf(l->failure, sizeof l->failure, "cannot persist %s %llu: %.180s",
              l->append.kind == REPL_META_INSTALL ? "the metadata at epoch" : "metadata entry",
              (unsigned long long)l->current->epoch,
              l->append.err.text[0] ? l->append.err.text : base_err_words(l->append.rc));
@@ -342,10 +342,10 @@ static bool begin_install(struct repl *repl)
         repli_timer_arm_after(repl, &l->retry, NOMEM_WAIT_NS);
         return false;
     }
-    base_logf(
-        repl->ports.log, BASE_LOG_INFO,
-        "metadata: entries after %llu are kept nowhere: the state at epoch %llu is taken over",
-        (unsigned long long)repl_epoch(repl), (unsigned long long)epoch);
+    base_logf(repl->ports.log, BASE_LOG_INFO,
+              "metadata: log entries after %llu are no longer available; installing the checkpoint "
+              "at epoch %llu",
+              (unsigned long long)repl_epoch(repl), (unsigned long long)epoch);
     base_buf_init(&l->current->entry, 0);
     l->current->epoch = epoch;
     base_arena_init(&l->applied.arena);
@@ -484,7 +484,8 @@ static int take_piece(struct repl *repl, struct base_reader *in)
         if (rc == BASE_E_VERSION)
             stop_for_newer_version(repl, err.text);
         else if (rc != BASE_OK)
-            base_logf(repl->ports.log, BASE_LOG_WARN, "metadata: the state at epoch %llu: %s",
+            base_logf(repl->ports.log, BASE_LOG_WARN,
+                      "metadata: cannot load the checkpoint at epoch %llu: %s",
                       (unsigned long long)l->incoming.epoch, err.text);
     }
     if (rc == BASE_OK && is_shut_out(repl, l->ring)) {
@@ -606,7 +607,7 @@ static void fetch_entries(struct repl *repl)
         return;
     }
     uint64_t wait = l->attempts == 0 ? 0 : WAIT_MIN_NS << (l->attempts - 1);
-    base_trace(repl->ports.log, "entries after %llu are wanted, up to %llu",
+    base_trace(repl->ports.log, "fetching entries after %llu, up to %llu",
                (unsigned long long)last_contiguous_epoch(repl), (unsigned long long)l->target);
     repli_timer_arm_after(repl, &l->wait, wait > WAIT_MAX_NS ? WAIT_MAX_NS : wait);
 }
@@ -708,7 +709,7 @@ static void serve_entries(struct repl *repl, struct repl_inbound *in, uint64_t a
     struct repli_serve *serve = l->serving_count < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
     if (!serve) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
-                            "too many read the metadata log here");
+                            "too many concurrent reads of the metadata log on this node");
         return;
     }
     serve->repl = repl;
@@ -753,10 +754,10 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in)
     memcpy(cluster_id.b, raw.data, sizeof cluster_id.b);
     if (!base_uuid_equal(cluster_id, unknown) && !repli_cluster_is_ours(repl, cluster_id))
         repli_reply_failure(repl, in, BASE_E_INVALID, (struct base_slice){0},
-                            "this node is of another cluster");
+                            "this node belongs to another cluster");
     else if ((flags & REPLI_FETCH_PIECE) && repl->ring->member_count == 0)
         repli_reply_failure(repl, in, BASE_E_UNAVAILABLE, (struct base_slice){0},
-                            "this node is in no cluster yet");
+                            "this node has not joined a cluster yet");
     else if (flags & REPLI_FETCH_PIECE)
         serve_piece(repl, in, after, bytes_max, epoch, offset);
     else

@@ -57,7 +57,7 @@ static void remove_dead_joining_node(struct repl *repl)
         return;
     base_uuid_print(dead, text);
     base_logf(repl->ports.log, BASE_LOG_WARN,
-              "cluster: host %s does not finish its join: it is taken out", text);
+              "cluster: removing host %s, which failed to finish joining", text);
     repli_join_propose(repl, &(struct ring_change){.kind = RING_CHANGE_LEAVE, .host_id = dead});
 }
 
@@ -129,7 +129,7 @@ static void spread_voters(struct repl *repl)
     if (!from || repl->join->topology.pending)
         return;
     base_logf(repl->ports.log, BASE_LOG_INFO,
-              "cluster: %.*s votes on changes in the place of %.*s: voters are spread better so",
+              "cluster: %.*s replaces %.*s as a metadata voter to spread the voters more evenly",
               BASE_SLICE_ARG(to->address), BASE_SLICE_ARG(from->address));
     repli_join_propose(repl, &(struct ring_change){.kind = RING_CHANGE_VOTER,
                                                    .host_id = to->host_id,
@@ -143,7 +143,7 @@ static void maintain_voters(struct repl *repl)
         if (!m->voter || !is_long_dead(repl, m) || !(other = find_replacement_voter(repl, m)))
             continue;
         base_logf(repl->ports.log, BASE_LOG_INFO,
-                  "cluster: %.*s stays dead: %.*s votes on changes in its place",
+                  "cluster: %.*s is still down; %.*s replaces it as a metadata voter",
                   BASE_SLICE_ARG(m->address), BASE_SLICE_ARG(other->address));
         repli_join_propose(repl, &(struct ring_change){.kind = RING_CHANGE_VOTER,
                                                        .host_id = other->host_id,

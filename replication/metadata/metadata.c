@@ -116,7 +116,7 @@ void repli_metadata_applied(struct repl *repl, struct base_slice entry, struct b
         list->change->epoch = epoch;
         bool ours = base_slice_equal(base_buf_view(&list->entry), entry);
         outcome_set(list->change, ours ? BASE_OK : BASE_E_STALE,
-                    "another change of schema or members came first");
+                    "a concurrent schema or membership change was committed first");
         proposal_finish(repl, list);
     }
     repli_proposer_start_if_idle(repl);
@@ -134,11 +134,11 @@ void repli_metadata_installed(struct repl *repl, struct base_schema *schema,
         list->change->epoch = epoch;
         if (list->accept_sent)
             outcome_set(list->change, BASE_E_UNKNOWN,
-                        "the change was put to the voters of the metadata log, and this node then "
-                        "fell too far behind to see what was chosen: it may have happened");
+                        "the change was proposed to the voters of the metadata log, but this node "
+                        "fell too far behind to learn the outcome; it may have taken effect");
         else
             outcome_set(list->change, BASE_E_STALE,
-                        "other changes of schema or members came first");
+                        "concurrent schema or membership changes were committed first");
         proposal_finish(repl, list);
     }
     repli_proposer_start_if_idle(repl);
@@ -164,7 +164,7 @@ void repli_metadata_stop(struct repl *repl, enum base_log_level level, const cha
     m->stopped = true;
     snprintf(m->stopped_text, sizeof m->stopped_text, "%s", text);
     base_logf(repl->ports.log, level,
-              "metadata: %s: this node takes no further part in the metadata log", text);
+              "metadata: %s; this node no longer participates in the metadata log", text);
     repli_metadata_fail_proposals(repl, BASE_E_STOPPED, m->stopped_text);
 }
 
@@ -178,7 +178,8 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
     struct base_change proposed = *change;
     if (change->expected_epoch != repl_epoch(repl))
         return base_err_set(
-            err, BASE_E_STALE, "the schema changed meanwhile: made against epoch %llu, now %llu",
+            err, BASE_E_STALE,
+            "the schema changed concurrently: expected epoch %llu, current epoch is %llu",
             (unsigned long long)change->expected_epoch, (unsigned long long)repl_epoch(repl));
     int rc = repli_may_propose(repl, change, err);
     if (rc != BASE_OK)
@@ -190,10 +191,10 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
     }
     rc = base_change_encode(&proposed, entry);
     if (rc == BASE_E_LIMIT)
-        return base_err_set(err, rc, "a change of more than %zu MiB",
+        return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "change of the schema: %s", base_err_words(rc));
+        return base_err_set(err, rc, "cannot encode the schema change: %s", base_err_words(rc));
     rc = repli_entry_apply(repl->schema, repl->ring, base_buf_view(entry), &applied, err);
     if (rc == BASE_OK)
         repli_applied_fini(&applied);
@@ -204,7 +205,7 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
                          struct base_buf *entry, struct base_err *err)
 {
     if (repl->metadata->stopped)
-        return base_err_set(err, BASE_E_STOPPED, "the metadata log has stopped here: %s",
+        return base_err_set(err, BASE_E_STOPPED, "the metadata log has stopped on this node: %s",
                             repl->metadata->stopped_text);
     if (repli_learner_failure(repl))
         return base_err_set(err, BASE_E_UNAVAILABLE,
@@ -216,7 +217,8 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
         repli_form_check_unrivalled(repl, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
     if (proposer_of(repl)->count >= PROPOSALS_MAX)
-        return base_err_set(err, BASE_E_OVERLOADED, "%d changes of schema or members wait already",
+        return base_err_set(err, BASE_E_OVERLOADED,
+                            "too many pending schema or membership changes (limit %d)",
                             PROPOSALS_MAX);
     return repli_change_encode(repl, change, entry, err);
 }
@@ -313,7 +315,7 @@ void repl_change_start(struct repl *repl, struct repl_change *change)
         repli_coordinator_only_change_start(repl, change);
     } else if (repl_stage(repl) != REPL_MEMBER) {
         char text[600];
-        snprintf(text, sizeof text, "this node is no member of a cluster (yet): %s",
+        snprintf(text, sizeof text, "this node is not (yet) a member of a cluster: %s",
                  repl_stage_text(repl));
         outcome_set(change, BASE_E_UNAVAILABLE, text);
         change->done(change);
@@ -404,7 +406,8 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
         serving++;
     struct repli_propose_serve *serve = serving < SERVING_MAX ? calloc(1, sizeof *serve) : NULL;
     if (!serve) {
-        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none, "too many changes wait here");
+        repli_reply_failure(repl, in, BASE_E_OVERLOADED, none,
+                            "too many changes are queued on this node");
         return;
     }
     serve->repl = repl;
@@ -414,12 +417,12 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     base_arena_init(&serve->arena);
     int rc = base_change_decode(&serve->arena, entry, &serve->decoded, &err);
     if (rc == BASE_OK && repl->draining)
-        rc = base_err_set(&err, BASE_E_CLOSED, "the node asked is shutting down");
+        rc = base_err_set(&err, BASE_E_CLOSED, "the contacted node is shutting down");
     if (rc == BASE_OK && repl_stage(repl) != REPL_MEMBER)
-        rc = base_err_set(&err, BASE_E_UNAVAILABLE, "the node asked is no member: %s",
+        rc = base_err_set(&err, BASE_E_UNAVAILABLE, "the contacted node is not a member: %s",
                           repl_stage_text(repl));
     if (rc == BASE_OK && serve->decoded.kind == BASE_CHANGE_TOPOLOGY)
-        rc = base_err_set(&err, BASE_E_INVALID, "members are changed by members");
+        rc = base_err_set(&err, BASE_E_INVALID, "only a member can propose a membership change");
     if (rc != BASE_OK) {
         repli_reply_failure(repl, in, rc, none, err.text);
         propose_serve_free(serve);

@@ -119,7 +119,8 @@ static void retry_round(struct repl *repl)
     struct repli_proposer *p = proposer_of(repl);
     size_t majority = quorum_size(p);
     record_responses(repl);
-    base_trace(repl->ports.log, "entry %llu: attempt %u has no majority: %zu of %zu answered",
+    base_trace(repl->ports.log,
+               "entry %llu: attempt %u did not reach a majority: %zu of %zu voters responded",
                (unsigned long long)repl_epoch(repl) + 1, (unsigned)p->attempts, p->answered,
                p->voter_count);
     cancel_calls(repl);
@@ -148,21 +149,20 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
     outcome->required = (unsigned)majority;
     outcome->received = outcome->alive = is_first ? (unsigned)p->answered : 0;
     if (proposal->accept_sent)
-        outcome->rc = base_err_set(&outcome->err, BASE_E_UNKNOWN,
-                                   "the change was put to the voters of the metadata log, and no "
-                                   "majority (%zu of %zu) has confirmed it "
-                                   "in time: it may still happen",
-                                   majority, voters);
+        outcome->rc = base_err_set(
+            &outcome->err, BASE_E_UNKNOWN,
+            "the change was proposed to the voters of the metadata log, but a majority (%zu of "
+            "%zu) did not confirm it in time; it may still take effect",
+            majority, voters);
     else if (!is_first || p->answered >= majority)
         outcome->rc = base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
-                                   "other changes of the metadata log came first until the time "
-                                   "was over: nothing was changed, try again");
+                                   "timed out because of concurrent changes to the metadata log; "
+                                   "nothing was changed, try again");
     else
-        outcome->rc =
-            base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
-                         "a change of schema or members needs %zu of the metadata log's %zu "
-                         "voters, and these do not answer: %s. A minority cannot change anything",
-                         majority, voters, p->silent[0] ? p->silent : "none of them");
+        outcome->rc = base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
+                                   "a schema or membership change requires a majority (%zu of %zu) "
+                                   "of the metadata log's voters; not responding: %s",
+                                   majority, voters, p->silent[0] ? p->silent : "none");
 }
 
 /* Phases. */

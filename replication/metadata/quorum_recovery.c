@@ -202,8 +202,8 @@ static void on_proposal_done(struct repl *repl, struct repli_topology *topology,
     r->client->outcome = *outcome;
     if (outcome->rc == BASE_E_UNAVAILABLE || outcome->rc == BASE_E_UNKNOWN)
         base_err_set(&r->client->outcome.err, outcome->rc,
-                     "not all members that live have confirmed the new group%s: run it again",
-                     outcome->rc == BASE_E_UNKNOWN ? ", which may come yet" : "");
+                     "not all live members confirmed the quorum recovery%s; run the command again",
+                     outcome->rc == BASE_E_UNKNOWN ? ", which may still take effect" : "");
     finish(r);
 }
 
@@ -240,8 +240,8 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
                 !contains(r->lost, r->lost_count, repl->ring->members[i].host_id);
     if (live > voters / 2) {
         snprintf(text, sizeof text,
-                 "%zu of the metadata log's %zu voters live, which is a majority: nothing is to be "
-                 "recovered; `ringlet removenode` takes out who is dead",
+                 "quorum recovery is not needed: %zu of the metadata log's %zu voters are alive, "
+                 "which is a majority; use `ringlet removenode` to remove dead nodes",
                  live, voters);
         fail(r, BASE_E_INVALID, text);
         return;
@@ -249,7 +249,8 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
     for (size_t i = 0; i < r->lost_count; i++)
         if (!is_expected(r, r->lost[i])) {
             base_uuid_print(r->lost[i], text);
-            strcat(text, " does not answer either, and was not named as lost: look again");
+            strcat(text, " is also not responding but was not listed as lost; check the list of "
+                         "lost members again");
             fail(r, BASE_E_INVALID, text);
             return;
         }
@@ -265,8 +266,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
         .since = ring_group_next(repl_epoch(repl), base_random_u64(repl->ports.random)),
     };
     base_logf(repl->ports.log, BASE_LOG_WARN,
-              "cluster: a new group is formed without %zu members that do not answer",
-              r->lost_count);
+              "cluster: starting quorum recovery without %zu unresponsive members", r->lost_count);
     repli_topology_propose(repl, &r->topology, &change);
 }
 
@@ -285,8 +285,8 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm_after(repl, timer, POLL_NS);
     else if (r->greatest > repl_epoch(repl))
         fail(r, BASE_E_UNAVAILABLE,
-             "another member that lives knows more of the metadata log, and does not hand it out: "
-             "run it again");
+             "another live member has newer metadata log entries, which could not be fetched; run "
+             "the command again");
     else if (r->probes)
         validate_and_propose(r);
     else
@@ -364,9 +364,10 @@ void repl_quorum_recovery_start(struct repl *repl, struct repl_quorum_recovery *
     client->lost_count = 0;
     struct repli_quorum_recovery *r = NULL;
     if (repli_is_coordinator_only(repl) || repl_stage(repl) != REPL_MEMBER) {
-        refuse(client, BASE_E_INVALID, "this node is no member of a cluster: ask one that is");
+        refuse(client, BASE_E_INVALID,
+               "this node is not a member of a cluster; run the command on a member");
     } else if (repl->metadata->quorum_recovery) {
-        refuse(client, BASE_E_BUSY, "this node is forming a new group already");
+        refuse(client, BASE_E_BUSY, "a quorum recovery is already in progress on this node");
     } else if (!(r = calloc(1, sizeof *r))) {
         refuse(client, BASE_E_NOMEM, "out of memory");
     } else {

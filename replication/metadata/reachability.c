@@ -74,7 +74,7 @@ static void conclude_if_confirmed(struct repl *repl)
         repli_call_cancel(repl, &r->callers[i].call);
     repli_timer_disarm(repl, &r->retry);
     if (r->failure[0])
-        base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: the members can reach this node now");
+        base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: the members can now reach this node");
     r->failure[0] = 0;
     r->caller_count = 0;
     r->next_report_ns = 0;
@@ -92,8 +92,8 @@ static void report_failure(struct repl *repl, struct base_uuid host_id, struct b
         return;
     r->next_report_ns = repli_now(repl) + REPORT_NS;
     base_logf(repl->ports.log, BASE_LOG_WARN,
-              "cluster: %s. This node takes over no ranges until it is reachable: check its "
-              "certificate, broadcast_address and firewall",
+              "cluster: %s. This node will not take over any ranges until it is reachable; check "
+              "its certificate, broadcast_address and firewall",
               r->failure);
 }
 

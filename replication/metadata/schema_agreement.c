@@ -155,7 +155,7 @@ static void check_truncate(struct repl *repl, struct repl_change *change,
     change->outcome.rc =
         base_err_set(&change->outcome.err, BASE_E_TIMEOUT,
                      "TRUNCATE was not confirmed by %.*s. It has taken effect on the replicas that "
-                     "answered, and the rest will follow; repeat it before writing to the table",
+                     "responded, and the rest will follow; repeat it before writing to the table",
                      BASE_SLICE_ARG(name));
 }
 

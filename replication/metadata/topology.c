@@ -32,7 +32,7 @@ void repli_topology_propose(struct repl *repl, struct repli_topology *t,
         return;
     }
     t->change.outcome.rc =
-        base_err_set(&t->change.outcome.err, rc, "members: %s", base_err_words(rc));
+        base_err_set(&t->change.outcome.err, rc, "membership change: %s", base_err_words(rc));
     on_change_done(&t->change);
 }
 

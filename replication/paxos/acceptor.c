@@ -169,7 +169,7 @@ static int consume(struct repl_store_op *op, struct base_source *source, struct 
                              &page, err);
     if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), false, &end) || end.more))
         rc = base_err_set(err, BASE_E_LIMIT,
-                          "the rows that it looks at are more than %u MiB of one partition",
+                          "the operation reads more than %u MiB from one partition",
                           (unsigned)(READ_BYTES_MAX >> 20));
     if (rc == BASE_OK)
         rc = find_newest_timestamp(base_buf_view(&page), &newest, err);
@@ -474,7 +474,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
                "");                                  /* expired or cancelled */
     } else if (request->epoch < repl->ring->fence) { /* owners changed meanwhile */
         answer(repl, request, BASE_E_STALE, (struct base_slice){0},
-               "it was planned before owners changed");
+               "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot || is_given_up(i, request->ballot)) {
         reject_ballot(repl, request, promised_ballot);
     } else if (is_blocked_by_undecided(repl, i, request) ||
@@ -663,23 +663,25 @@ static int read_body(struct repl *repl, struct repli_paxos_request *request, str
         request->ballot >= INT64_MAX ||
         !(request->accept ? read_accept(request, &in, &table_id, &pkey)
                           : read_prepare(request, &in, &table_id, &pkey)))
-        return base_err_set(err, BASE_E_CORRUPT, "the message is damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed message");
     if (request->ballot / 1000000 > (uint64_t)repli_now_s(repl) + AHEAD_US_MAX / 1000000)
         return base_err_set(err, BASE_E_INVALID,
-                            "its ballot is of the day after tomorrow: a node's clock is wrong");
+                            "the ballot is more than a day in the future: a node's clock is wrong");
     const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
     request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
     if (request->epoch < repl->ring->fence)
-        return base_err_set(err, BASE_E_STALE, "it was planned before owners changed");
+        return base_err_set(err, BASE_E_STALE,
+                            "range ownership changed after the request was planned");
     if (!request->accept && repli_check_horizon(repl, request->epoch, err) != BASE_OK)
         return BASE_E_STALE;
     if (!request->accept && request->epoch < table->truncated_epoch)
-        return base_err_set(err, BASE_E_STALE, "it was planned before the table was truncated");
+        return base_err_set(err, BASE_E_STALE,
+                            "the table was truncated after the request was planned");
     if (!repli_owns(repl, keyspace, base_token_get(pkey.data)))
-        return base_err_set(err, BASE_E_STALE, "this node does not hold the partition");
+        return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
     int rc = request->wanted.len && !request->has_reads
                  ? base_conditions_check(request->wanted, table, err)
                  : BASE_OK;
@@ -721,7 +723,7 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
     struct base_err err = {0};
     int rc = BASE_OK;
     if (!repl->paxos->loaded || repl->is_too_old)
-        rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is just beginning");
+        rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is still starting");
     else if (!repli_admit(repl, request->body.len + OP_COST))
         rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are in flight on this node");
     else

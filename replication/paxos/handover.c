@@ -73,7 +73,7 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
     const int64_t after = body.len == 16 ? (int64_t)base_get_le64(body.data) : 0,
                   upto = body.len == 16 ? (int64_t)base_get_le64(body.data + 8) : 0;
     if (after >= upto) {
-        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, "the token range is invalid");
+        repli_reply_failure(repl, in, BASE_E_CORRUPT, none, "invalid token range");
         return;
     }
     if (has_unrecorded_round(repl, after, upto)) {

@@ -44,10 +44,10 @@ struct transaction;
 
 /* Suffixes of the error messages for an unknown outcome. A read has no ballot, so it cannot rule
  * out a value that only a minority has accepted; only a later chosen round does (decision 27). */
-#define REPLI_OUTCOME_FINAL "it may have taken effect: read at SERIAL to know"
+#define REPLI_OUTCOME_FINAL "it may have taken effect; read at SERIAL to check"
 #define REPLI_OUTCOME_OPEN                                                                         \
-    "it may take effect or not, even after a read, until a later conditional write or "            \
-    "transaction has changed the partition"
+    "it may still take effect, even after a read, until a later conditional write or transaction " \
+    "has changed the partition"
 
 /* A decoded Paxos value (value.c): a mutation and, for a part, the description of its
  * transaction. */

@@ -162,7 +162,7 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
     }
     if (p->phase == PHASE_PREPARE)
         release_promises(repl, p);
-    fail(repl, p, BASE_E_TIMEOUT, "replicas did not agree in time");
+    fail(repl, p, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
 }
 
 static void on_retry(struct repl *repl, struct repli_timer *timer)
@@ -208,8 +208,9 @@ static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome
     struct base_reader in = base_reader(p->mutation);
     struct base_mutation m;
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m))
-        return base_err_set(&outcome->err, BASE_E_INVALID,
-                            "a condition is about one partition: one mutation");
+        return base_err_set(
+            &outcome->err, BASE_E_INVALID,
+            "a conditional write must consist of one valid mutation of a single partition");
     int64_t newest_us;
     (void)base_mutation_times(&m, &p->round.since_us, &newest_us);
     p->round.pkey = m.pkey;
@@ -300,7 +301,7 @@ static void respond_with_result(struct repl *repl, struct repli_proposal *p, boo
     p->write->current = current;
     if (!hold)
         (void)base_err_set(&p->write->outcome.err, BASE_E_CONDITION,
-                           "the condition does not hold; nothing was written");
+                           "the condition was not met; nothing was written");
     end(repl, p, hold ? BASE_OK : BASE_E_CONDITION);
 }
 
@@ -367,7 +368,7 @@ static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_
 static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
 {
     p->is_final = true;
-    fail(repl, p, BASE_E_UNKNOWN, "a concurrent write or a change of replicas interrupted it");
+    fail(repl, p, BASE_E_UNKNOWN, "interrupted by a concurrent write or a change of replicas");
 }
 
 /* Ends a proposal whose mutation may have been written and overwritten (invariant 4). Needs a
@@ -508,7 +509,7 @@ static void level_write_done(struct repl_write *write)
             end(p->repl, p, BASE_OK);
         else
             fail(p->repl, p, BASE_E_TIMEOUT,
-                 "a replica that the consistency level needs did not take it");
+                 "too few replicas acknowledged the commit for the consistency level");
     }
     base_shared_release(write->what.bytes);
     free(w);
@@ -668,7 +669,7 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write)
         if (!p)
             rc = base_err_set(err, BASE_E_OVERLOADED,
                               "write: too many requests are in flight on this node; nothing was "
-                              "written: repeat it later");
+                              "written; retry later");
     }
     if (rc == BASE_OK) {
         p->admitted = cost;
@@ -721,6 +722,6 @@ void repli_proposals_close(struct repl *repl)
     while (repl->paxos->proposals) {
         struct repli_proposal *p = repl->paxos->proposals;
         p->is_recovery = false;
-        fail(repl, p, BASE_E_CLOSED, "this node closes");
+        fail(repl, p, BASE_E_CLOSED, "this node is shutting down");
     }
 }

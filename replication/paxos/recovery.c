@@ -203,7 +203,7 @@ static void end_recovery(struct repl_store_op *op)
     for (size_t i = 0; i < repl->fence_count; i++)
         repl->fences[i].is_released |= is_paxos_table(repl->fences[i].range.table_id);
     base_logf(repl->ports.log, BASE_LOG_INFO,
-              "Paxos: no round depends on the lost state any more; this node votes again");
+              "Paxos: no round depends on the lost state any longer; this node is voting again");
     repli_paxos_recovery_close(repl);
     repli_fences_notify(repl);
 }

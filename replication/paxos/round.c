@@ -66,7 +66,7 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
     if (!r->table)
         return base_err_set(
             err, BASE_E_STALE,
-            "the table of this write is not in the schema any more; prepare the statement again");
+            "the target table is no longer in the schema; prepare the statement again");
     r->placement = (struct ring_placement *)repl_placement(
         repl, base_schema_keyspace(repl->schema, r->table->keyspace));
     if (!r->placement)

@@ -23,7 +23,7 @@ int repli_round_rows(const struct repli_round *r, struct base_arena *arena, size
     struct base_source **pages = base_arena_alloc(arena, r->vote_count * sizeof *pages);
     struct base_slice page;
     size_t n = 0;
-    int rc = pages ? BASE_OK : base_err_no_memory(err, "a condition");
+    int rc = pages ? BASE_OK : base_err_no_memory(err, "condition");
     for (size_t i = 0; rc == BASE_OK && i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
         if (!repli_vote_has_rows(vote) || !page_of(&vote->promise, read, &page))
@@ -53,7 +53,7 @@ static int stack_rows(struct base_arena *arena, struct base_source *rows,
         struct stacked_row *copy = base_arena_alloc(arena, sizeof *copy);
         if (!copy || base_arena_copy(arena, item.ckey, &copy->ckey) != BASE_OK ||
             base_arena_copy(arena, item.row, &copy->row) != BASE_OK)
-            return base_err_no_memory(err, "a reversed read");
+            return base_err_no_memory(err, "reversed read");
         copy->previous = *top;
         *top = copy;
     }
@@ -77,7 +77,7 @@ static int write_reversed_page(struct base_arena *arena, struct base_source *row
         rc = base_page_put_row(page, top->ckey, top->row);
     if (rc == BASE_OK)
         rc = base_page_put_end(page, &end);
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "a reversed read");
+    return rc == BASE_OK ? rc : base_err_no_memory(err, "reversed read");
 }
 
 int repli_reverse_rows(struct base_arena *arena, struct base_source **rows, struct base_err *err)

@@ -270,8 +270,7 @@ static void loaded(struct repl *repl, struct load *load)
             waits->resume(repl, waits);
         }
     } else if (!repl->closing) {
-        base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "conditional writes: what was accepted cannot be read: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "Paxos: cannot read the accepted proposals: %s",
                   rc == load->store_op.rc ? load->store_op.err.text : base_err_words(rc));
         repli_timer_arm_after(repl, &part->load_again, LOAD_AGAIN_NS);
     }

@@ -180,7 +180,7 @@ static void fail(struct repl *repl, struct transaction *t, int rc, const char *t
 static void on_deadline(struct repl *repl, struct repli_timer *timer)
 {
     fail(repl, BASE_CONTAINER(timer, struct transaction, deadline), BASE_E_TIMEOUT,
-         "replicas did not agree in time");
+         "timed out waiting for the replicas to agree");
 }
 
 /* Returns the longest remaining wait in the partitions' contention queues, in nanoseconds. */
@@ -340,8 +340,8 @@ static void respond_committed(struct repl *repl, struct transaction *t, bool is_
 {
     if (t->client && !is_level_met)
         (void)base_err_set(&t->client->outcome.err, BASE_E_TIMEOUT,
-                           "transaction: it is committed, but too few replicas have acknowledged "
-                           "it for consistency level %s; do not repeat it",
+                           "transaction: committed, but too few replicas acknowledged it for "
+                           "consistency level %s; do not retry it",
                            base_consistency_name(t->level));
     respond_to_client(repl, t, is_level_met ? BASE_OK : BASE_E_TIMEOUT);
 }
@@ -519,7 +519,7 @@ static int build_part_values(struct transaction *t, const struct base_transactio
         struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
         if (!part)
             return base_err_set(err, BASE_E_INVALID,
-                                "a partition is written that was not named before");
+                                "the transaction writes to a partition that it did not declare");
         part->value = base_slice(start, (size_t)(in.p - start));
         if (!what->keeps_timestamps)
             rc = assign_timestamps(t, part, commit_us, err);
@@ -648,7 +648,7 @@ static void is_void(struct repl *repl, struct transaction *t)
         schedule_retry(repl, t, 0);
     } else {
         t->is_final = true;
-        fail(repl, t, BASE_E_UNKNOWN, "a concurrent write or a change of replicas interrupted it");
+        fail(repl, t, BASE_E_UNKNOWN, "interrupted by a concurrent write or a change of replicas");
     }
 }
 
@@ -835,9 +835,10 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
     int rc = repli_write_check_allowed(repl, true, err);
     if (rc == BASE_OK &&
         (what->partition_count == 0 || what->partition_count > BASE_TRANSACTION_PARTITIONS_MAX))
-        return base_err_set(err, BASE_E_LIMIT,
-                            "a transaction is about 1 to %d partitions, this one about %zu",
-                            BASE_TRANSACTION_PARTITIONS_MAX, what->partition_count);
+        return base_err_set(
+            err, BASE_E_LIMIT,
+            "a transaction must involve 1 to %d partitions, but this one involves %zu",
+            BASE_TRANSACTION_PARTITIONS_MAX, what->partition_count);
     const size_t cost = OP_COST * (1 + what->partition_count);
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
     if (admitted)
@@ -848,7 +849,7 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
         return rc != BASE_OK ? rc
                              : base_err_set(err, BASE_E_OVERLOADED,
                                             "transaction: too many requests are in flight on this "
-                                            "node; nothing was written: repeat it later");
+                                            "node; nothing was written; retry later");
     t->admitted = cost;
     t->level = what->consistency == BASE_CL_ANY ? BASE_CL_ONE : what->consistency;
     t->deadline_ns = t->started_ns + (client->timeout_ns ? client->timeout_ns
@@ -920,5 +921,5 @@ void repli_transaction_resolve(struct repl *repl, const struct repli_value *valu
 void repli_transactions_close(struct repl *repl)
 {
     while (repl->paxos->transactions)
-        fail(repl, repl->paxos->transactions, BASE_E_CLOSED, "this node closes");
+        fail(repl, repl->paxos->transactions, BASE_E_CLOSED, "this node is shutting down");
 }

@@ -120,8 +120,8 @@ int repli_check_departing(const struct repl *repl, const struct ring_placement *
             !has_live_quorum(repl, &move->from, member->dc) && !is_dc_dead(repl, member->dc))
             return base_err_set(
                 err, BASE_E_UNAVAILABLE,
-                "the departing data centre %.*s is partly down, and has no quorum to hand over its "
-                "writes: start %.*s, or give up its writes with `ringlet removenode`",
+                "the departing data centre %.*s is partly down and has no quorum to hand over its "
+                "writes; start %.*s, or discard its writes with `ringlet removenode`",
                 BASE_SLICE_ARG(member->dc), BASE_SLICE_ARG(member->address));
     }
     return BASE_OK;

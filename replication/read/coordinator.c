@@ -104,7 +104,7 @@ static void page_end(struct read_state *s, int rc)
         count_outcome(repl, s, rc);
     read->outcome.rc = rc;
     base_trace(repl->ports.log, "read: %s, %zu bytes%s", base_err_words(rc), read->page.len,
-               read->more ? ", and more" : "");
+               read->more ? ", more pages follow" : "");
     if (rc != BASE_OK) {
         read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
         read->more = false;
@@ -181,7 +181,7 @@ static int diagnose_missing_placement(struct repl *repl, const struct base_keysp
     if (rc == BASE_OK)
         ring_placement_release(placement);
     if (rc == BASE_OK || rc == BASE_E_NOMEM)
-        return base_err_no_memory(err, "a read");
+        return base_err_no_memory(err, "read");
     return base_err_wrap(err, BASE_E_UNAVAILABLE, "keyspace %.*s has no replicas",
                          BASE_SLICE_ARG(keyspace->name));
 }
@@ -193,7 +193,7 @@ int repli_read_plan(struct repl *repl, const struct base_table *table, int consi
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
     *placement = NULL;
     if (!keyspace || !base_schema_table_by_id(repl->schema, table->id))
-        return base_err_set(err, BASE_E_STALE, "table %.*s.%.*s is not there any more",
+        return base_err_set(err, BASE_E_STALE, "table %.*s.%.*s no longer exists",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     *placement = repl_placement(repl, keyspace);
     if (!*placement)
@@ -258,7 +258,7 @@ static int partition_plan(struct read_state *s)
     if (rc != BASE_OK)
         return rc;
     if ((rc = repli_fetch_candidates(f, &need, placement, range)) != BASE_OK)
-        return base_err_set(&read->outcome.err, rc, "a read: out of memory");
+        return base_err_set(&read->outcome.err, rc, "read: out of memory");
     need.required = repli_read_required(repl, &need, placement, range);
     if (f->member_count < need.required)
         rc = base_err_set(&read->outcome.err, BASE_E_UNAVAILABLE,
@@ -329,7 +329,7 @@ static void end_stale_page(struct read_state *s)
         page_end(s, BASE_E_STALE);
     else
         page_end(s, base_err_wrap(&read->outcome.err, BASE_E_TIMEOUT,
-                                  "Operation timed out while the read was being repeated"));
+                                  "Operation timed out while the read was being retried"));
 }
 
 static void retry_timer_fired(struct repl *repl, struct repli_timer *timer)
@@ -450,7 +450,7 @@ static void partition_done(struct repli_fetch *f)
     s->has_merged = false;
     s->rows += f->end.rows;
     if (f->end.more && !keep_position(s, f->end.pkey, f->end.ckey, f->end.partition_rows)) {
-        page_refuse(s, BASE_E_NOMEM, "a read: out of memory");
+        page_refuse(s, BASE_E_NOMEM, "read: out of memory");
         return;
     }
     /* An empty ckey marks the end of the partition, and thus of the read. */
@@ -572,11 +572,11 @@ static void page_begin(struct repl *repl, struct repl_read *read)
     read->outcome = (struct repl_outcome){.consistency = read->consistency, .repeat_safe = true};
     read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
     if (repl->draining || repl->closing) {
-        refuse(read, BASE_E_CLOSED, "this node is stopping");
+        refuse(read, BASE_E_CLOSED, "this node is shutting down");
         return;
     }
     if (!s) {
-        refuse(read, BASE_E_NOMEM, "a read: out of memory");
+        refuse(read, BASE_E_NOMEM, "read: out of memory");
         return;
     }
     BASE_ASSERT(!s->busy);
@@ -664,7 +664,7 @@ static void reads_close(struct repl *repl)
         state_free(s);
         if (busy) {
             read->outcome.rc =
-                base_err_set(&read->outcome.err, BASE_E_CLOSED, "this node is stopping");
+                base_err_set(&read->outcome.err, BASE_E_CLOSED, "this node is shutting down");
             read->page = read->end_pkey = read->end_ckey = (struct base_slice){0};
             read->more = false;
             read->done(read);

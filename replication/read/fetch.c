@@ -45,7 +45,7 @@ static void speculate(struct repl *repl, struct repli_timer *timer)
     struct repli_fetch *f = BASE_CONTAINER(timer, struct repli_fetch, speculation);
     (void)repl;
     f->speculating = true; /* in CHOOSE, this ends the wait for the counts */
-    base_trace(f->repl->ports.log, "read: a replica is slow: one more is asked");
+    base_trace(f->repl->ports.log, "read: a replica is slow, sending a speculative retry");
     fetch_step(f);
 }
 
@@ -131,20 +131,20 @@ static void contact_answered(struct repli_contact *c, struct base_slice body)
         repli_index_choice_apply_counts(f, &body);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
         if (body.len != sizeof c->sums) {
-            contact_failed(c, BASE_E_CORRUPT, "its sums cannot be read");
+            contact_failed(c, BASE_E_CORRUPT, "malformed subrange digests");
             return;
         }
         memcpy(c->sums, body.data, sizeof c->sums);
     } else if (c->asked_digest) {
         if (body.len != sizeof c->digest) {
-            contact_failed(c, BASE_E_CORRUPT, "its digest cannot be read");
+            contact_failed(c, BASE_E_CORRUPT, "malformed digest");
             return;
         }
         memcpy(c->digest, body.data, sizeof c->digest);
         c->has_digest = true;
     } else {
         if (!base_page_check(body, f->request.cmd.reversed, &c->end) || !page_fits(f, &c->end)) {
-            contact_failed(c, BASE_E_CORRUPT, "its page cannot be read");
+            contact_failed(c, BASE_E_CORRUPT, "malformed page");
             return;
         }
         c->has_page = true;
@@ -164,7 +164,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     if (rc == BASE_OK) {
         base_buf_reset(&c->page);
         if (!c->asked_digest && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
-            contact_failed(c, BASE_E_NOMEM, "no memory for its page");
+            contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
         else
             contact_answered(c, c->asked_digest ? reply->body : base_buf_view(&c->page));
     } else {
@@ -242,7 +242,7 @@ static struct repli_contact *contact_new(struct repli_fetch *f, size_t at)
     struct repli_contact *c = repli_contact_take(repl);
     if (!c) {
         f->failure_rank = RANK_ERROR;
-        f->failure_rc = base_err_no_memory(&f->err, "a read");
+        f->failure_rc = base_err_no_memory(&f->err, "read");
         return NULL;
     }
     const struct ring_member *m = &f->ring->members[f->members[at]];
@@ -310,7 +310,7 @@ static void finish(struct repli_fetch *f, int rc)
 static void give_up(struct repli_fetch *f)
 {
     if (f->failure_rank == 0)
-        base_err_set(&f->err, f->failure_rc = BASE_E_UNAVAILABLE, "no replica could be asked");
+        base_err_set(&f->err, f->failure_rc = BASE_E_UNAVAILABLE, "no replica could be contacted");
     finish(f, f->failure_rc);
 }
 
@@ -349,7 +349,7 @@ static bool encode_request(struct repli_fetch *f)
     if ((f->phase != REPLI_FETCH_FIRST || repli_select_replica_filters(f) == BASE_OK) &&
         base_command_encode(&f->request, &f->body) == BASE_OK)
         return true;
-    base_err_no_memory(&f->err, "a read");
+    base_err_no_memory(&f->err, "read");
     finish(f, BASE_E_NOMEM);
     return false;
 }
@@ -407,7 +407,7 @@ static void begin_full(struct repli_fetch *f)
                                                                   : REPLI_FETCH_FULL;
     f->differed = true;
     f->repl->stats.digest_mismatches++;
-    base_trace(f->repl->ports.log, "read: replicas differ: whole pages are asked for");
+    base_trace(f->repl->ports.log, "read: digest mismatch, requesting full pages");
     repli_timer_disarm(f->repl, &f->speculation);
     f->speculating = false;
     f->request.limits.partition_rows_max = UINT64_MAX;
@@ -522,7 +522,7 @@ static void begin_repair(struct repli_fetch *f)
         return;
     }
     f->phase = REPLI_FETCH_REPAIR;
-    base_trace(f->repl->ports.log, "read: replicas that lack something get it");
+    base_trace(f->repl->ports.log, "read: sending read repair to outdated replicas");
     f->failure_rank = 0;
     f->again = true;
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
@@ -726,7 +726,8 @@ static void fetch_step(struct repli_fetch *f)
     while (f->again && f->phase != REPLI_FETCH_OVER && f->phase != REPLI_FETCH_IDLE) {
         f->again = false;
         if (f->ring->epoch < f->repl->ring->fence)
-            finish(f, base_err_set(&f->err, BASE_E_STALE, "owners have changed meanwhile"));
+            finish(f, base_err_set(&f->err, BASE_E_STALE,
+                                   "range ownership changed during the request"));
         else if (f->phase == REPLI_FETCH_CHOOSE)
             step_choose(f);
         else if (f->phase == REPLI_FETCH_REPAIR)

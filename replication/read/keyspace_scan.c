@@ -58,8 +58,8 @@ void repli_keyspace_scan_skip(struct repli_keyspace_scan *walk, int64_t upto)
 
 void repli_keyspace_scan_retry(struct repli_keyspace_scan *walk, int rc, const char *text)
 {
-    base_trace(walk->repl->ports.log, "all rows of %.*s: %s: %s", BASE_SLICE_ARG(walk->keyspace),
-               base_err_words(rc), text);
+    base_trace(walk->repl->ports.log, "scan of keyspace %.*s: %s: %s",
+               BASE_SLICE_ARG(walk->keyspace), base_err_words(rc), text);
     end_read(walk);
     walk->failure = rc;
     /* BUSY does not count as an attempt, because a healing replica will eventually succeed or fail
@@ -67,7 +67,7 @@ void repli_keyspace_scan_retry(struct repli_keyspace_scan *walk, int rc, const c
     walk->tries += rc != BASE_E_BUSY;
     if (rc != BASE_E_BUSY && walk->tries == WARN_AFTER_TRIES && walk->tries_max == 0)
         base_logf(walk->repl->ports.log, BASE_LOG_WARN,
-                  "rows of keyspace %.*s are wanted here and cannot be had; trying on: %s",
+                  "cannot fetch keyspace %.*s from its replicas, retrying: %s",
                   BASE_SLICE_ARG(walk->keyspace), text);
     if (rc != BASE_E_BUSY && walk->tries == walk->tries_max) {
         walk->ended(walk, rc);

@@ -210,7 +210,7 @@ static int plan_slot(struct slot *slot)
         (rc = repli_check_alive(repl, &need, placement, at, false, outcome)) != BASE_OK)
         return rc;
     if ((rc = repli_fetch_candidates(slot->fetch, &need, placement, at)) != BASE_OK)
-        return base_err_set(&outcome->err, rc, "a read: out of memory");
+        return base_err_set(&outcome->err, rc, "read: out of memory");
     need.required = repli_read_required(repl, &need, placement, at);
     /* Streaming needs every live replica, since any of them may be the only one that acknowledged a
      * write. */
@@ -265,7 +265,7 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     }
     int rc = base_page_put_end(&range->out, &all);
     if (rc != BASE_OK)
-        base_err_set(&range->result.err, rc, "a read: %s", base_err_words(rc));
+        base_err_set(&range->result.err, rc, "read: %s", base_err_words(rc));
     page_end(range, rc, more);
 }
 
@@ -348,7 +348,7 @@ static int start_slot_fetch(struct slot *slot)
         return rc;
     }
     if (slot->upto < upto && !put_remainder(slot, upto))
-        return base_err_no_memory(&range->result.err, "a read");
+        return base_err_no_memory(&range->result.err, "read");
     f->table = range->table;
     f->request = (struct base_command){
         .cmd = *range->cmd,
@@ -389,7 +389,7 @@ static int queue_next_subrange(struct repli_range *range)
         slot->fetch = repli_fetch_get(range->repl);
     if (!slot || !slot->fetch) {
         free(slot);
-        return base_err_no_memory(&range->result.err, "a read");
+        return base_err_no_memory(&range->result.err, "read");
     }
     slot->range = range;
     slot->after = range->next_after;
@@ -485,7 +485,7 @@ static void emit_head_slot(struct repli_range *range)
     if (rc == BASE_OK)
         rc = take_body(range, f);
     if (rc != BASE_OK) {
-        base_err_set(&range->result.err, rc, "a read: %s", base_err_words(rc));
+        base_err_set(&range->result.err, rc, "read: %s", base_err_words(rc));
         page_end(range, rc, false);
         return;
     }

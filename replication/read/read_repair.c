@@ -398,7 +398,8 @@ static int write_merged(struct repli_fetch *f, struct base_source *source,
     else
         base_page_abandon(&w);
     if (rc == BASE_OK && !base_page_check(base_buf_view(&f->merged), cmd->reversed, &f->end))
-        rc = base_err_set(err, BASE_E_CORRUPT, "read repair: the replicas' pages do not make one");
+        rc = base_err_set(err, BASE_E_CORRUPT,
+                          "read repair: merging the replicas' pages produced an invalid page");
     return rc;
 }
 

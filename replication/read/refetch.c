@@ -479,7 +479,7 @@ static void take_fences(struct repl *repl, struct repli_call *call, int rc,
         rc = decode_fences(r, source, reply->body);
     /* A node that runs an older version has no fences. */
     if (rc != BASE_OK && (rc != BASE_E_VERSION || r->is_fetched))
-        r->result.rc = base_err_set(&r->result.err, rc, "ask node %.*s for its fences: %s",
+        r->result.rc = base_err_set(&r->result.err, rc, "request fences from node %.*s: %s",
                                     BASE_SLICE_ARG(repli_name(repl, call->to)), base_err_words(rc));
     if (--r->unanswered == 0)
         finish_fence_queries(r);

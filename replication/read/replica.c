@@ -115,8 +115,7 @@ static int admit_index(struct repl *repl, struct repli_replica_read *r,
     for (size_t i = 0; i < r->request.index_count; i++) {
         int rc = base_filter_check(&r->request.index[i], table, &r->err);
         if (rc != BASE_OK)
-            return rc == BASE_E_NOTFOUND ? base_err_wrap(&r->err, BASE_E_STALE, "a read by index")
-                                         : rc;
+            return rc == BASE_E_NOTFOUND ? base_err_wrap(&r->err, BASE_E_STALE, "index read") : rc;
     }
     r->request.cmd.filters = r->request.index;
     r->request.cmd.filter_count = r->request.index_count;
@@ -130,22 +129,24 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     const struct base_read *cmd = &r->request.cmd;
     const struct base_table *table = base_schema_table_by_id(repl->schema, cmd->table_id);
     if (r->in && r->in->message.epoch < repl->ring->fence)
-        return base_err_set(&r->err, BASE_E_STALE, "it was planned before owners changed");
+        return base_err_set(&r->err, BASE_E_STALE,
+                            "range ownership changed after the request was planned");
     if (r->in && repli_check_horizon(repl, r->in->message.epoch, &r->err) != BASE_OK)
         return BASE_E_STALE;
     if (!table)
-        return base_err_set(&r->err, BASE_E_STALE, "there is no such table any more");
+        return base_err_set(&r->err, BASE_E_STALE, "the table no longer exists");
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     if (!placement)
-        return base_err_set(&r->err, BASE_E_NOMEM, "the placement of keyspace %.*s: out of memory",
+        return base_err_set(&r->err, BASE_E_NOMEM,
+                            "compute the placement of keyspace %.*s: out of memory",
                             BASE_SLICE_ARG(table->keyspace));
     if (r->request.truncated_us != table->truncated_us)
         return base_err_set(&r->err, BASE_E_STALE, "table %.*s.%.*s was truncated",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (!is_owner(repl, placement, cmd, r->salvage))
         return base_err_set(&r->err, BASE_E_STALE,
-                            "this node is not read for that part of table %.*s.%.*s",
+                            "this node is not a read replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     r->fence = repl->ring->fence;
     return r->request.by_index ? admit_index(repl, r, table) : BASE_OK;
@@ -163,7 +164,7 @@ static int write_subrange_digests(struct repli_replica_read *r, struct base_err 
     base_buf_reset(&r->page);
     for (size_t i = 0; i < BASE_PAGE_SUBRANGES && rc == BASE_OK; i++)
         rc = base_buf_put_le64(&r->page, sums[i]);
-    return rc == BASE_OK ? rc : base_err_no_memory(err, "a read");
+    return rc == BASE_OK ? rc : base_err_no_memory(err, "read");
 }
 
 /* Finishes the page and computes the requested digests. `stopped` is not NULL if an index read
@@ -271,7 +272,7 @@ static bool continue_counting(struct repli_replica_read *r)
     for (size_t i = 0; i < count && r->rc == BASE_OK; i++)
         r->rc = base_buf_put_varint(&r->page, r->counts[i]);
     if (r->rc != BASE_OK)
-        base_err_set(&r->err, r->rc, "a read: %s", base_err_words(r->rc));
+        base_err_set(&r->err, r->rc, "read: %s", base_err_words(r->rc));
     return true;
 }
 
@@ -316,7 +317,7 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
 {
     struct repl_inbound *in = r->in;
     if (r->rc == BASE_OK && r->fence < repl->ring->fence) /* the rows may have been cleaned up */
-        r->rc = base_err_set(&r->err, BASE_E_STALE, "owners have changed meanwhile");
+        r->rc = base_err_set(&r->err, BASE_E_STALE, "range ownership changed during the request");
     if (repli_is_expired(repl, in)) {
         repl->stats.messages_expired++;
         repli_drop(repl, in);
@@ -361,7 +362,7 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
     r->wait = (struct repli_wait){.resume = paxos_wait_done};
     /* A coordinator that retries after CLOSED would otherwise wait for a subsystem that is gone. */
     if (repl->closing && r->rc == BASE_OK)
-        r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node closes");
+        r->rc = base_err_set(&r->err, BASE_E_CLOSED, "this node is shutting down");
     if (BASE_UNLIKELY(repl->is_abstaining) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
         !repl->decisions->may_read(repl, &r->request.cmd))
         r->rc = base_err_set(&r->err, BASE_E_BUSY,
@@ -377,7 +378,9 @@ static void paxos_wait_done(struct repl *repl, struct repli_wait *wait)
 {
     struct repli_replica_read *r = BASE_CONTAINER(wait, struct repli_replica_read, wait);
     if (wait->is_late)
-        r->rc = base_err_set(&r->err, BASE_E_STALE, "it has waited for what this replica lacks");
+        r->rc =
+            base_err_set(&r->err, BASE_E_STALE,
+                         "this replica is missing a decided Paxos write; the read must restart");
     if (!r->in && !r->done)
         repli_replica_read_put(repl, r);
     else if (r->rc != BASE_OK || begin_or_wait(repl, r))
@@ -395,13 +398,13 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
     if (rc == BASE_OK)
         rc = base_command_decode(own, &r->arena, &r->request, &r->err);
     else
-        base_err_set(&r->err, rc, "a read: %s", base_err_words(rc));
+        base_err_set(&r->err, rc, "read: %s", base_err_words(rc));
     if (rc != BASE_OK || (rc = admit_command(repl, r)) != BASE_OK)
         return rc;
     const struct base_command *request = &r->request;
     if (request->count) {
         r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
-        return r->counts ? BASE_OK : base_err_no_memory(&r->err, "a read");
+        return r->counts ? BASE_OK : base_err_no_memory(&r->err, "read");
     }
     r->has_partition = false;
     r->has_range = true;
@@ -410,7 +413,7 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
         rc = base_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
                                 &r->partition, &r->has_partition, &r->range, &r->has_range);
     if (rc != BASE_OK)
-        return base_err_set(&r->err, rc, "a read: %s", base_err_words(rc));
+        return base_err_set(&r->err, rc, "read: %s", base_err_words(rc));
     struct base_page_limits limits = request->limits;
     if (limits.bytes_max > REPLI_READ_BYTES_MAX)
         limits.bytes_max = REPLI_READ_BYTES_MAX;
@@ -498,7 +501,7 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
     struct repli_replica_read *r = read_new(repl);
     if (!r) {
         repli_leave(repl, ADMIT_BYTES);
-        repli_reply_failure(repl, in, BASE_E_NOMEM, none, "a read: out of memory");
+        repli_reply_failure(repl, in, BASE_E_NOMEM, none, "read: out of memory");
         return;
     }
     r->in = in;

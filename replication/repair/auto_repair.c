@@ -96,16 +96,16 @@ static void on_repair_done(struct repl_repair *repair)
     if (repl->closing)
         return;
     base_logf(repl->ports.log, BASE_LOG_INFO,
-              "repair: %llu of %llu ranges are done, the others are tried again later: %s",
+              "repair: repaired %llu of %llu ranges, the rest will be retried later: %s",
               (unsigned long long)repair->ranges_done, (unsigned long long)repair->ranges,
               repair->outcome.err.text);
     char absent[256];
     format_down_members(repl, absent, sizeof absent);
     if (*absent)
         base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "repair: deletions are kept, also when gc_grace_seconds are over, until these "
-                  "nodes are back: %s. For a long outage: repair --without HOST; for a permanently "
-                  "lost node: removenode, or --replace",
+                  "repair: tombstones are kept beyond gc_grace_seconds until these nodes are back: "
+                  "%s. For a long outage, use repair --without HOST; for a permanently lost node, "
+                  "use removenode or --replace",
                   absent);
     schedule_run(repl);
 }
@@ -159,7 +159,7 @@ static void interrupt_run(struct repl *repl, struct repli_timer *timer)
     if (!sweep->state)
         return;
     sweep->outcome.rc =
-        base_err_set(&sweep->outcome.err, BASE_E_INTERRUPTED, "ranges get other owners");
+        base_err_set(&sweep->outcome.err, BASE_E_INTERRUPTED, "range ownership is changing");
     (void)repl_repair_stop(repl, sweep->number);
 }
 

@@ -70,8 +70,7 @@ static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked,
     if (!fence->is_blocked)
         base_logf(repl->ports.log, needs_scrub ? BASE_LOG_ERROR : BASE_LOG_WARN, "%s; %s",
                   repl->heal->obstacle.text,
-                  needs_scrub ? "restore a backup, or run `scrub` to accept the loss"
-                              : "the node keeps trying");
+                  needs_scrub ? "restore a backup, or run `scrub` to accept the loss" : "retrying");
     fence->is_blocked = true;
 }
 
@@ -184,7 +183,7 @@ static void end_refetch(struct repl *repl, const struct repli_refetch_result *re
     if (result->has_advanced && !result->is_lost)
         accept_keys(fence, &result->last);
     if (result->is_lost) {
-        skip_keys(repl, fence, &result->last, true, "every replica has lost data there");
+        skip_keys(repl, fence, &result->last, true, "every replica has lost data in this range");
     } else if (result->rc == BASE_OK) {
         return;
     } else if (result->needs_scrub || result->rc == BASE_E_UNAVAILABLE ||

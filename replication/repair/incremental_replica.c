@@ -204,7 +204,7 @@ static void marking_start(struct marking *m, struct base_slice body)
 {
     int rc = decode(m, body);
     if (rc != BASE_OK)
-        send_response(m, rc, "a repair's mark cannot be read");
+        send_response(m, rc, "malformed incremental repair request");
     else if (repli_store_submit(m->repl, &m->op) == REPL_DONE)
         store_done(&m->op);
 }
@@ -232,11 +232,12 @@ void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in
     static const struct base_slice none;
     struct marking *m;
     if (!repl->repairs || in->message.epoch < repl->ring->fence)
-        repli_reply_failure(repl, in, BASE_E_STALE, none, "owners have changed meanwhile");
+        repli_reply_failure(repl, in, BASE_E_STALE, none,
+                            "range ownership changed during the request");
     else if (repl->repairs->markings >= MARKINGS_MAX)
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, none, "too many repairs are in progress");
     else if (!(m = marking_new(repl)))
-        repli_reply_failure(repl, in, BASE_E_NOMEM, none, "a repair: out of memory");
+        repli_reply_failure(repl, in, BASE_E_NOMEM, none, "repair: out of memory");
     else {
         m->in = in;
         repl->repairs->markings++;

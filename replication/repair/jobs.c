@@ -479,10 +479,10 @@ static const char *check_dcs(const struct repl *repl, const struct repl_repair *
                !base_slice_equal(repl->ring->members[k].dc, repair->dcs[i]))
             k++;
         if (k == repl->ring->member_count)
-            return "there is no data centre of that name: `status` has them";
+            return "unknown data centre; run `status` to list the data centres";
         ours |= base_slice_equal(repl->config.dc, repair->dcs[i]);
     }
-    return ours ? NULL : "this node's own data centre must be among those that are repaired";
+    return ours ? NULL : "the data centres to repair must include this node's data centre";
 }
 
 void repl_repair_start(struct repl *repl, struct repl_repair *repair)
@@ -493,11 +493,11 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
     repair->ranges = repair->ranges_done = repair->ranges_failed = 0;
     repair->bytes_compared = repair->repaired = 0;
     if (repl->closing || repl->draining || !repl->repairs || repli_self(repl) < 0)
-        refuse(repair, BASE_E_CLOSED, "this node is no member that serves");
+        refuse(repair, BASE_E_CLOSED, "this node is not an active member of a cluster");
     else if (check_dcs(repl, repair))
         refuse(repair, BASE_E_INVALID, check_dcs(repl, repair));
     else if (!(job = calloc(1, sizeof *job)))
-        refuse(repair, BASE_E_NOMEM, "a repair: out of memory");
+        refuse(repair, BASE_E_NOMEM, "repair: out of memory");
     if (job) {
         struct repli_repairs *part = repl->repairs;
         int64_t now_s = repli_now_s(repl);
@@ -519,7 +519,7 @@ void repl_repair_start(struct repl *repl, struct repl_repair *repair)
         repair->number = job->number;
         int rc = plan(job);
         if (rc != BASE_OK) {
-            note_failure(repair, rc, "a repair: out of memory");
+            note_failure(repair, rc, "repair: out of memory");
             job->part_count = 0;
         }
         repair->ranges = job->part_count;
@@ -556,7 +556,7 @@ bool repl_repair_stop(struct repl *repl, uint64_t number)
 void repli_jobs_close(struct repl *repl)
 {
     while (repl->repairs->jobs) {
-        note_failure(repl->repairs->jobs->repair, BASE_E_CLOSED, "this node is stopping");
+        note_failure(repl->repairs->jobs->repair, BASE_E_CLOSED, "this node is shutting down");
         job_end(repl->repairs->jobs);
     }
 }

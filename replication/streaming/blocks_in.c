@@ -177,7 +177,7 @@ static void clean(struct repli_stream_session *d)
 
 static void fail(struct repli_stream_session *d, int rc, const char *text)
 {
-    base_trace(d->repl->ports.log, "blocks of %.*s: %s: %s", (int)d->keyspace_len,
+    base_trace(d->repl->ports.log, "streaming of keyspace %.*s: %s: %s", (int)d->keyspace_len,
                (const char *)d->keyspace, base_err_words(rc), text);
     repli_call_cancel(d->repl, &d->call);
     repli_timer_disarm(d->repl, &d->timer);
@@ -228,7 +228,7 @@ static void send(struct repli_stream_session *d, const struct repli_blocks_reque
     base_buf_reset(&d->body);
     if (!find_source(d, &source) || !repl_is_alive(repl, d->source)) {
         d->tries = TRIES; /* do not retry */
-        fail(d, BASE_E_UNAVAILABLE, "the source is gone");
+        fail(d, BASE_E_UNAVAILABLE, "the source node is down or no longer a member");
         return;
     }
     if (repli_blocks_request_put(request, &d->body) != BASE_OK) {
@@ -280,7 +280,7 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
     *stream = (struct repl_stream){.peer = d->source, .table_id = d->table_id};
     if (!base_get_varint(&in, &d->export) || !base_get_varint(&in, &stream->files) ||
         !base_get_varint(&in, &stream->bytes)) {
-        fail(d, BASE_E_CORRUPT, "the answer cannot be read");
+        fail(d, BASE_E_CORRUPT, "malformed response");
         return;
     }
     d->is_open = true;
@@ -304,7 +304,7 @@ static void piece_arrived(struct repli_stream_session *d, struct base_slice body
     base_buf_reset(&d->place);
     base_buf_reset(&d->arrived);
     if (body.len < 4 || len > body.len - 4) {
-        fail(d, BASE_E_CORRUPT, "the answer cannot be read");
+        fail(d, BASE_E_CORRUPT, "malformed response");
         return;
     }
     size_t piece_len = body.len - 4 - len;
@@ -336,7 +336,8 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         d->timer.fired = retry_piece;
         repli_timer_arm_after(repl, &d->timer, RETRY_NS);
     } else { /* a full disk at the source does not prevent copying by rows */
-        fail(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc, "the source does not give it");
+        fail(d, rc == BASE_E_NOSPACE ? BASE_E_UNAVAILABLE : rc,
+             "the source node did not provide the data");
     }
 }
 

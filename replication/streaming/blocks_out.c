@@ -134,7 +134,7 @@ static int register_export(struct task *task)
     struct handout *handout = calloc(1, sizeof *handout);
     if (!handout) {
         close_export(repl, blocks->number);
-        return base_err_no_memory(&task->op.err, "blocks of a range");
+        return base_err_no_memory(&task->op.err, "export SSTable blocks");
     }
     *handout = (struct handout){
         .next = out->handouts,
@@ -151,7 +151,8 @@ static int register_export(struct task *task)
         repli_timer_arm_after(repl, &out->idle_timer, IDLE_NS / 4);
     if (!task->in || task->fence < repl->ring->fence) { /* invariant 1 */
         close_export(repl, blocks->number);
-        return base_err_set(&task->op.err, BASE_E_STALE, "owners have changed meanwhile");
+        return base_err_set(&task->op.err, BASE_E_STALE,
+                            "range ownership changed during the request");
     }
     int rc = base_buf_put_varint(&task->body, blocks->number);
     if (rc == BASE_OK)
@@ -243,15 +244,17 @@ static int admit(struct repl *repl, struct task *task, const struct repli_blocks
     const struct base_keyspace *keyspace =
         table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
     if (task->in->message.epoch < repl->ring->fence)
-        return base_err_set(err, BASE_E_STALE, "it was planned before owners changed");
+        return base_err_set(err, BASE_E_STALE,
+                            "range ownership changed after the request was planned");
     if (!keyspace || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
     const struct ring_placement *placement = repl_placement(repl, keyspace);
     if (!placement)
-        return base_err_no_memory(err, "a placement");
+        return base_err_no_memory(err, "placement");
     for (size_t i = 0; i < request->span_count; i++) {
         if (!has_rows(repl, placement, &request->spans[i]))
-            return base_err_set(err, BASE_E_STALE, "this node is not read for all of these ranges");
+            return base_err_set(err, BASE_E_STALE,
+                                "this node is not a read replica for all requested ranges");
         if (has_lost_paxos_state(repl, table->id, &request->spans[i]))
             return base_err_set(err, BASE_E_BUSY,
                                 "this node has lost Paxos state and hands over the range only when "
@@ -260,9 +263,10 @@ static int admit(struct repl *repl, struct task *task, const struct repli_blocks
     size_t open = 0;
     for (const struct handout *h = repl->streaming->out->handouts; h; h = h->next)
         open++;
-    return open < HANDOUTS_MAX ? BASE_OK
-                               : base_err_set(err, BASE_E_OVERLOADED,
-                                              "%u others are getting blocks already", HANDOUTS_MAX);
+    return open < HANDOUTS_MAX
+               ? BASE_OK
+               : base_err_set(err, BASE_E_OVERLOADED,
+                              "too many outgoing stream sessions (limit %u)", HANDOUTS_MAX);
 }
 
 /* Returns the size of the next piece. A throttled node is assumed to be serving clients, so it
@@ -281,7 +285,7 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
     struct base_err err = {0};
     struct task *task = task_new(repl, in);
     if (!task) {
-        refuse(repl, in, BASE_E_NOMEM, "blocks of a range: out of memory");
+        refuse(repl, in, BASE_E_NOMEM, "export SSTable blocks: out of memory");
         return;
     }
     struct repl_blocks *blocks = &task->blocks;
@@ -342,13 +346,13 @@ void repli_blocks_handle(struct repl *repl, struct repl_inbound *in)
         repl->stats.messages_expired++;
         repli_drop(repl, in);
     } else if (!repli_blocks_request_get(in->message.body, &request)) {
-        refuse(repl, in, BASE_E_CORRUPT, "the request for blocks cannot be read");
+        refuse(repl, in, BASE_E_CORRUPT, "malformed streaming request");
     } else if (request.kind == REPLI_BLOCKS_CLOSE) {
         repli_drop(repl, in);
         if (*find(repl, request.number))
             close_export(repl, request.number);
     } else if (request.kind == REPLI_BLOCKS_READ && !*find(repl, request.number)) {
-        refuse(repl, in, BASE_E_NOTFOUND, "these blocks are kept no longer: begin again");
+        refuse(repl, in, BASE_E_NOTFOUND, "the stream session no longer exists; restart it");
     } else if (is_early(repl, &request)) {
         hold(repl, in);
     } else {

@@ -235,7 +235,7 @@ static int take_page(struct repli_copy *copy, size_t *count, struct base_err *er
     struct base_page_end end;
     base_buf_reset(&copy->group);
     if (!base_page_check(copy->walk.read.page, false, &end))
-        return base_err_set(err, BASE_E_CORRUPT, "the page is damaged");
+        return base_err_set(err, BASE_E_CORRUPT, "malformed page");
     int rc = base_merge_open(NULL, 0, &keep, &nothing, err);
     if (rc != BASE_OK)
         return rc;

@@ -155,7 +155,7 @@ static void finish_save(struct repl *repl)
     b->busy = false;
     if (b->store_op.rc != BASE_OK) /* the rows will be built again after a crash */
         base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "materialized views: progress is not recorded: %s", b->store_op.err.text);
+                  "materialized views: cannot save the build progress: %s", b->store_op.err.text);
     schedule_step(repl, 0);
 }
 
@@ -301,10 +301,11 @@ static bool find_unbuilt_range(struct repl *repl, const struct base_table *view,
         if (repl->ports.view_built)
             repl->ports.view_built(repl->ports.ctx, state->id, !found);
         if (!found && !state->saved)
-            base_logf(repl->ports.log, BASE_LOG_INFO,
-                      "materialized view %.*s.%.*s is built here: %llu rows seen",
-                      BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
-                      (unsigned long long)state->progress.rows);
+            base_logf(
+                repl->ports.log, BASE_LOG_INFO,
+                "finished building materialized view %.*s.%.*s on this node: %llu rows scanned",
+                BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
+                (unsigned long long)state->progress.rows);
     }
     free(bounds);
     return found;

@@ -358,7 +358,7 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
     size_t count, cost = body.len + OP_COST;
     struct put_op *op = NULL;
     bool admitted = false;
-    const char *text = "the batch is damaged";
+    const char *text = "malformed batch";
     if (body.len > REPLI_BATCH_HEAD)
         mutations = base_slice(body.data + REPLI_BATCH_HEAD, body.len - REPLI_BATCH_HEAD);
     int rc = repli_mutations_check(mutations, &count) ? BASE_OK : BASE_E_CORRUPT;
@@ -376,7 +376,7 @@ static void handle_batch(struct repl *repl, struct repl_inbound *in)
         op->in = in;
         op->admitted = cost;
         rc = store_batch(repl, op, body.data, count, mutations);
-        text = "the batch cannot be kept";
+        text = "cannot store the batchlog entry";
     }
     if (rc == BASE_OK)
         return;
@@ -412,7 +412,7 @@ static void handle_done(struct repl *repl, struct repl_inbound *in)
         repli_reply(repl, in, (struct base_slice){0});
     else
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
-                            "the message has no whole ids");
+                            "malformed list of batch ids");
 }
 
 static void batchlog_handle(struct repl *repl, struct repl_inbound *in)
@@ -503,7 +503,7 @@ static void scanned(struct repl *repl, struct scan_op *scan)
     }
     part->scanned = rc == BASE_OK;
     if (rc != BASE_OK && !repl->closing) {
-        base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot be read: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);
         repli_timer_arm_after(repl, &part->scan_timer, SCAN_AGAIN_NS);
     }

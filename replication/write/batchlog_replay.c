@@ -91,7 +91,7 @@ static void replay_ended(struct repl *repl, struct replay_op *op, bool settled)
     part->replays--;
     kept->busy = false;
     base_trace(repl->ports.log, "batchlog: %s",
-               settled || kept->done ? "the batch is done" : "the batch is tried again later");
+               settled || kept->done ? "replay completed" : "replay will be retried later");
     replay_op_free(op);
     if (settled || kept->done)
         repli_deferred_delete(repl, kept);
@@ -122,7 +122,7 @@ static int filter_mutations(struct repl *repl, struct replay_op *op, size_t *cou
     struct base_slice mutations;
     *count = 0;
     if (!repli_deferred_value_get(base_buf_view(&op->value), &op->created_us, &mutations)) {
-        base_logf(repl->ports.log, BASE_LOG_ERROR, "batchlog: a damaged batch is given up");
+        base_logf(repl->ports.log, BASE_LOG_ERROR, "batchlog: discarding a corrupt entry");
         return BASE_OK;
     }
     struct base_reader in = base_reader(mutations);
@@ -141,7 +141,7 @@ static void row_was_read(struct repl *repl, struct replay_op *op)
     size_t count = 0;
     int rc = op->store_op.rc;
     if (rc != BASE_OK)
-        base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: a batch cannot be read: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read an entry: %s",
                   op->store_op.err.text);
     else if (op->value.len > 0)
         rc = filter_mutations(repl, op, &count);
@@ -172,7 +172,7 @@ static void replay(struct repl *repl, struct repli_deferred *kept)
         repli_deferred_schedule_replay(repl, kept);
         return;
     }
-    base_trace(repl->ports.log, "batchlog: a batch is old, it is written again");
+    base_trace(repl->ports.log, "batchlog: replaying an overdue batch");
     repli_deferred_unlist(repl->batchlog, kept);
     repl->batchlog->replays++;
     kept->busy = true;

@@ -309,8 +309,8 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
     slot->failed_permanently =
         dropped || rc == BASE_E_CORRUPT || rc == BASE_E_INVALID || rc == BASE_E_VERSION;
     if (!op->failure[0])
-        (void)snprintf(op->failure, sizeof op->failure, "%.*s said: %s%s%.*s", BASE_SLICE_ARG(who),
-                       base_err_words(rc), text.len ? ": " : "",
+        (void)snprintf(op->failure, sizeof op->failure, "%.*s reported: %s%s%.*s",
+                       BASE_SLICE_ARG(who), base_err_words(rc), text.len ? ": " : "",
                        (int)(text.len < 100 ? text.len : 100), (const char *)text.data);
 }
 
@@ -528,9 +528,10 @@ static void log_ended(struct repl *repl, struct repli_write_op *op)
         if (rc == BASE_E_TIMEOUT)
             op->type = REPL_WRITE_BATCH_LOG;
         else
-            (void)base_err_set(&op->write->outcome.err, rc,
-                               "batch: no node keeps the batchlog (%s); nothing was written",
-                               base_err_words(rc));
+            (void)base_err_set(
+                &op->write->outcome.err, rc,
+                "batch: no node could store the batchlog entry (%s); nothing was written",
+                base_err_words(rc));
         repl->stats.write_unavailables += rc == BASE_E_UNAVAILABLE;
         complete_write(repl, op, rc, op->units);
     }
@@ -617,7 +618,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     else if (rc == BASE_OK && !repli_admit(repl, cost))
         rc = base_err_set(err, BASE_E_OVERLOADED,
                           "write: too many requests are in flight on this node; nothing was "
-                          "written: repeat it later");
+                          "written; retry later");
     if (rc == BASE_OK) {
         op = op_new(repl, write, cost);
         if (!op)
@@ -640,8 +641,8 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         }
         if (deadline_ns) { /* an earlier attempt may have been sent */
             rc = base_err_wrap(err, BASE_E_TIMEOUT,
-                               "write: owners changed while it was in flight, so it may have taken "
-                               "effect; repeating it is safe");
+                               "write: range ownership changed while the write was in flight, so "
+                               "it may have taken effect; retrying is safe");
             write->outcome.repeat_safe = true;
         }
         repli_write_refuse(repl, write, rc);
@@ -802,8 +803,9 @@ static void op_close(struct repl *repl, struct repli_write_op *op)
         for (uint16_t i = 0; i < unit->slot_count; i++)
             repli_call_cancel(repl, &unit->slots[i].call);
     if (op->write) {
-        (void)base_err_set(&op->write->outcome.err, BASE_E_CLOSED,
-                           "write: this node closes; what it has sent may still take effect");
+        (void)base_err_set(
+            &op->write->outcome.err, BASE_E_CLOSED,
+            "write: this node is shutting down; mutations already sent may still take effect");
         complete_write(repl, op, BASE_E_CLOSED, op->units);
     }
     op->pending = 0;

@@ -130,8 +130,8 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
     if (whole && pass->all && nothing_new) /* any hints still counted have expired */
         repli_hint_subtract(repl, host, host->count, host->bytes);
     host->fails = pass->failed ? host->fails + 1 : 0;
-    base_trace(repl->ports.log, "hints: %s %.*s, %llu are left",
-               pass->failed ? "could not be handed over to" : "handed over to",
+    base_trace(repl->ports.log, "hints: %s %.*s, %llu remaining",
+               pass->failed ? "could not be delivered to" : "delivered to",
                BASE_SLICE_ARG(repli_name(repl, host->host_id)), (unsigned long long)host->count);
     bool failed = pass->failed;
     pass_free(repl, pass);
@@ -251,7 +251,7 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
     struct base_slice mutations;
     if (!repli_deferred_value_get(value, &created_us, &mutations)) {
         repl->stats.hints_failed++;
-        base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: a damaged one is given up");
+        base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: discarding a corrupt hint");
         return BASE_OK;
     }
     struct base_reader in = base_reader(mutations);
@@ -445,7 +445,7 @@ static int read_hints(struct repl_store_op *op, struct base_source *source, stru
 static void page_read(struct repl *repl, struct repli_hint_pass *pass)
 {
     if (pass->store_op.rc != BASE_OK) {
-        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot be read: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot read stored hints: %s",
                   pass->store_op.err.text);
         pass->failed = true;
         pass_end(repl, pass);
@@ -493,7 +493,7 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
         return;
     }
     repli_timer_disarm(repl, &host->timer);
-    base_trace(repl->ports.log, "hints: %llu for %.*s are handed over",
+    base_trace(repl->ports.log, "hints: delivering %llu hints to %.*s",
                (unsigned long long)host->count, BASE_SLICE_ARG(repli_name(repl, host->host_id)));
     hints->passes++;
     host->pass = pass;
@@ -571,7 +571,7 @@ static void truncated(struct repl *repl, struct truncation *t)
     if (t->store_op.rc == BASE_OK && host)
         repli_hint_subtract(repl, host, t->count, t->bytes);
     else if (t->store_op.rc != BASE_OK)
-        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot be truncated: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot truncate stored hints: %s",
                   t->store_op.err.text);
     base_buf_fini(&t->group);
     free(t);
@@ -588,7 +588,8 @@ static void truncate_host(struct repl *repl, struct repli_hint_host *host)
     bool all;
     struct truncation *t = calloc(1, sizeof *t);
     if (!t) {
-        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot be truncated: out of memory");
+        base_logf(repl->ports.log, BASE_LOG_WARN,
+                  "hints: cannot truncate stored hints: out of memory");
         return;
     }
     base_buf_init(&t->group, SIZE_MAX);

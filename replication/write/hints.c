@@ -208,7 +208,7 @@ static void put_ended(struct repl *repl, struct repli_hint_put *put)
         done = NULL;
     } else {
         repl->stats.hints_failed++;
-        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: one is not kept: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot store a hint: %s",
                   put->store_op.err.text);
     }
     put->ended = true;
@@ -275,7 +275,7 @@ static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferr
         repl->stats.hints_refused++;
         return rc;
     }
-    base_trace(repl->ports.log, "hints: %zu mutations are kept for %.*s", mutation_count,
+    base_trace(repl->ports.log, "hints: storing %zu mutations for %.*s", mutation_count,
                BASE_SLICE_ARG(repli_name(repl, host_id)));
     struct repli_hint_host *host = host_get(repl, host_id);
     struct repli_hint_put *put = host ? calloc(1, sizeof *put) : NULL;
@@ -484,7 +484,7 @@ static void hint_request_done(struct repl *repl, void *ctx, int rc)
         repli_reply(repl, hint_request->in, (struct base_slice){0});
     else
         repli_reply_failure(repl, hint_request->in, rc, (struct base_slice){0},
-                            "the hint is not kept");
+                            "cannot store the hint");
     repli_leave(repl, hint_request->admitted);
     free(hint_request);
 }
@@ -500,14 +500,14 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in,
     int rc = BASE_OK;
     if (!repli_mutations_check(mutations, &count)) {
         rc = BASE_E_CORRUPT;
-        text = "the hint's mutations are damaged";
+        text = "the hint contains malformed mutations";
     } else if (member < 0) {
         rc = BASE_E_NOTFOUND;
-        text = "the hint's host is no member";
+        text = "the hint's target host is not a member";
     } else if (!repli_hints_allowed(repl, (size_t)member)) {
         rc = BASE_E_LIMIT;
-        text = "no hint is kept for this host: handoff is off, it is down for too long, or there "
-               "is no room";
+        text = "cannot store a hint for this host: hinted handoff is disabled, the host has been "
+               "down too long, or hint storage is full";
         repl->stats.hints_refused++;
     } else if (!repli_admit(repl, cost)) {
         rc = BASE_E_OVERLOADED;
@@ -654,7 +654,7 @@ static void count_end(struct repl *repl, struct count_op *c)
         repl->hints->scanned = true;
         repli_hint_dispatch_all(repl);
     } else if (!host && !repl->closing) {
-        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot be counted: %s",
+        base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot count stored hints: %s",
                   c->store_op.err.text);
         repli_timer_arm_after(repl, &repl->hints->scan_timer, SCAN_AGAIN_NS);
     }

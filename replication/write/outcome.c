@@ -33,22 +33,21 @@ void repli_write_explain(const struct repl *repl, const struct repli_write_op *o
                          struct repl_outcome *outcome, int rc)
 {
     static const char unlogged[] =
-        "it may still take effect; repeating it is safe, for it keeps its timestamps";
-    const char *then =
-        op->logged ? "the batchlog has it and will complete it; repeating it is safe" : unlogged;
+        "it may still take effect; retrying is safe because it keeps its timestamps";
+    const char *then = op->logged ? "batchlog replay will complete it; retrying is safe" : unlogged;
     const char *cause = op->failure[0]                       ? op->failure
-                        : repli_now(repl) >= op->deadline_ns ? "the others did not answer in time"
-                                                             : "the others were not reached";
+                        : repli_now(repl) >= op->deadline_ns ? "the others did not respond in time"
+                                                             : "the others were unreachable";
     if (op->log == REPLI_LOG_REPLICAS && !op->logged)
         (void)base_err_set(&outcome->err, rc,
                            "batch: none of its %u replicas acknowledged it: %s; it may still take "
-                           "effect, as a whole; repeating it is safe",
+                           "effect as a whole; retrying is safe",
                            (unsigned)op->units->slot_count, cause);
     else if (outcome->write_type == REPL_WRITE_BATCH_LOG)
         (void)base_err_set(
             &outcome->err, rc,
             "batch: the batchlog was not written to all %zu of its endpoints (%s); nothing was "
-            "sent to replicas, but it may still take effect; repeating it is safe",
+            "sent to replicas, but it may still take effect; retrying is safe",
             op->batch ? op->batch->tried_count : (size_t)0, cause);
     else
         (void)base_err_set(&outcome->err, rc,

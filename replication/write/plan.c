@@ -46,9 +46,9 @@ static int find_table(struct planner *p, const struct base_uuid *id)
     p->table_id = *id;
     p->table = base_schema_table_by_id(p->repl->schema, *id);
     if (!p->table)
-        return refuse(p, BASE_E_STALE,
-                      "a table of this write is not in the schema any more: it was dropped, or "
-                      "dropped and recreated; prepare the statement again");
+        return refuse(
+            p, BASE_E_STALE,
+            "a target table was dropped, or dropped and recreated; prepare the statement again");
     if (base_table_has_counters(p->table) && !p->op->settle && !p->op->leads)
         return refuse(p, BASE_E_INVALID, /* a client's counter delta must not be stored as is */
                       "Counter and non-counter mutations cannot exist in the same batch");
@@ -60,8 +60,8 @@ static int find_table(struct planner *p, const struct base_uuid *id)
     if (p->placement)
         return BASE_OK;
     return base_err_set(&p->outcome->err, BASE_E_NOMEM,
-                        "write: no placement for keyspace %.*s: out of memory, or its replication "
-                        "options are odd",
+                        "write: cannot compute the placement of keyspace %.*s: out of memory, or "
+                        "invalid replication options",
                         BASE_SLICE_ARG(keyspace->name));
 }
 
@@ -172,7 +172,7 @@ static int sort_mutations(struct planner *p, struct base_slice mutations, size_t
         const uint8_t *start = in.p;
         struct base_mutation m;
         if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
-            return refuse(p, BASE_E_INVALID, "write: the mutations are damaged");
+            return refuse(p, BASE_E_INVALID, "write: malformed mutations");
         int rc = find_table(p, &m.table_id);
         if (rc != BASE_OK)
             return rc;
@@ -185,7 +185,8 @@ static int sort_mutations(struct planner *p, struct base_slice mutations, size_t
         count_partition(p, &m);
     }
     if (n == 0 || n != mutation_count)
-        return refuse(p, BASE_E_INVALID, "write: the mutations are not as many as was said");
+        return refuse(p, BASE_E_INVALID,
+                      "write: the number of mutations does not match the declared count");
     p->op->mutation_count = n;
     return BASE_OK;
 }
@@ -284,10 +285,9 @@ static int check_any(struct planner *p, const struct repli_replica_batch *unit)
     p->outcome->required = 1;
     p->outcome->alive = 0;
     return refuse(p, BASE_E_UNAVAILABLE,
-                  "Cannot achieve consistency level ANY: no replica is alive, and no hint can be "
-                  "kept for one "
-                  "(hinted handoff is off, all are down for longer than max_hint_window, or hints "
-                  "fill their room)");
+                  "Cannot achieve consistency level ANY: no replica is alive and no hint can be "
+                  "stored (hinted handoff is disabled, all replicas have been down longer than "
+                  "max_hint_window, or hint storage is full)");
 }
 
 static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
@@ -358,11 +358,10 @@ static int check_batch_size(const struct planner *p)
     const size_t len = p->op->write->what.mutations.len, max = p->repl->config.batch_size_max;
     if (!p->logged || p->op->is_local || len <= max)
         return BASE_OK;
-    return base_err_set(
-        &p->outcome->err, BASE_E_INVALID,
-        "batch: %zu bytes are more than a logged batch may have (batch_size_max: %zu); nothing was "
-        "written: make it smaller, or unlogged",
-        len, max);
+    return base_err_set(&p->outcome->err, BASE_E_INVALID,
+                        "batch: %zu bytes exceed the limit for a logged batch (batch_size_max: "
+                        "%zu); nothing was written; use a smaller or unlogged batch",
+                        len, max);
 }
 
 int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_outcome *outcome)

@@ -152,7 +152,7 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
     bool older = in->message.epoch < repl_epoch(repl), late = is_late(in);
     *out = (struct validation){0};
     if (in->message.epoch < repl->ring->fence)
-        return refuse(out, BASE_E_STALE, "it was planned before owners changed");
+        return refuse(out, BASE_E_STALE, "range ownership changed after the request was planned");
     const struct base_table *table = NULL;
     const struct base_keyspace *keyspace = NULL;
     if (body.len == 0)
@@ -160,7 +160,7 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
     while (base_reader_left(&reader) > 0) {
         struct base_mutation m;
         if (!base_mutation_decode(&reader, &m) || !base_mutation_check(&m))
-            return refuse(out, BASE_E_CORRUPT, "the message's mutations are damaged");
+            return refuse(out, BASE_E_CORRUPT, "the message contains malformed mutations");
         if (!table || !base_uuid_equal(table->id, m.table_id)) {
             out->spans_tables |= out->count > 0;
             table = base_schema_table_by_id(repl->schema, m.table_id);
@@ -173,7 +173,7 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
             continue;
         }
         if (older && !repli_owns(repl, keyspace, base_token_get(m.pkey.data)))
-            return refuse(out, BASE_E_STALE, "this node does not hold the partition any more");
+            return refuse(out, BASE_E_STALE, "this node is no longer a replica of the partition");
         out->durable |= keyspace->durable_writes;
         out->count++;
     }

@@ -183,7 +183,7 @@ static int queue_command(struct serveri_api *api, struct command *command, struc
         rc = base_err_set(err, BASE_E_CLOSED, "the node is stopping");
     } else if (api->queued >= COMMANDS_MAX) {
         rc = base_err_set(err, BASE_E_OVERLOADED,
-                          "%d commands are waiting already; try again later", COMMANDS_MAX);
+                          "too many queued commands (limit %d); try again later", COMMANDS_MAX);
     } else if (api->waiting <= api->queued && api->worker_count < WORKERS_MAX &&
                (errno = start_worker(api)) != 0 && api->worker_count == 0) {
         rc = base_err_set(err, BASE_E_NOMEM, "start the command thread: %s", strerror(errno));
@@ -212,7 +212,7 @@ static int split_args(struct command *command, struct base_slice text, struct ba
     char *out = command->args_text;
     for (const char *at = command->args_text; text.len && at;) {
         if (command->arg_count == ARGS_MAX)
-            return base_err_set(err, BASE_E_LIMIT, "more than %d arguments", ARGS_MAX);
+            return base_err_set(err, BASE_E_LIMIT, "too many arguments (limit %d)", ARGS_MAX);
         command->args[command->arg_count++] = out;
         for (; *at && *at != ','; at++) {
             if (*at == '\\' && at[1])
@@ -238,7 +238,8 @@ static void dispatch_command(struct nodei_role_wait *wait)
         net_http_set_connection_kind(request, NET_HTTP_AUTHENTICATED);
     if ((nodei_admin_changes(command->name, args.len > 0) || command->language) &&
         !command->is_post)
-        rc = base_err_set(&err, BASE_E_INVALID, "%s changes the node: use POST", command->name);
+        rc = base_err_set(&err, BASE_E_INVALID, "%s modifies the node and requires POST",
+                          command->name);
     else
         rc = check_rights(command, &err);
     if (rc == BASE_OK && !command->language &&
@@ -265,7 +266,7 @@ static void run_command(struct serveri_api *api, struct net_http_request *reques
     struct command *command = calloc(1, sizeof *command);
     if (!command || name.len >= sizeof command->name) {
         if (command)
-            base_err_set(&err, BASE_E_NOTFOUND, "there is no such command");
+            base_err_set(&err, BASE_E_NOTFOUND, "unknown command");
         else
             base_err_no_memory(&err, "command");
         free(command);
@@ -340,7 +341,7 @@ static void handle(struct serveri_api *api, struct net_http_request *request)
     bool get = base_slice_equal(method, BASE_SLICE_LIT("GET"));
     struct base_err err = {0};
     if (!get && !base_slice_equal(method, BASE_SLICE_LIT("POST"))) {
-        base_err_set(&err, BASE_E_INVALID, "the method %.*s is not used here: GET or POST",
+        base_err_set(&err, BASE_E_INVALID, "method %.*s is not supported; use GET or POST",
                      BASE_SLICE_ARG(method));
         net_http_respond_error(request, &err);
     } else if (get && base_slice_equal(path, BASE_SLICE_LIT("/healthz"))) {
@@ -356,7 +357,7 @@ static void handle(struct serveri_api *api, struct net_http_request *request)
             run_command(api, request, name);
     } else {
         base_err_set(&err, BASE_E_NOTFOUND,
-                     "there is nothing at %.*s: try /, /healthz, /metrics, /api/v1/info",
+                     "path %.*s not found; try /, /healthz, /metrics or /api/v1/info",
                      BASE_SLICE_ARG(path));
         net_http_respond_error(request, &err);
     }

@@ -35,7 +35,7 @@ struct request {
 
 static int fail(struct base_err *err, const char *what)
 {
-    return base_err_set(err, BASE_E_INVALID, "the body's \"%s\" is not as it must be", what);
+    return base_err_set(err, BASE_E_INVALID, "invalid \"%s\" in the request body", what);
 }
 
 static int get_text(const struct base_json_walk *walk, const char *what, struct base_buf *out,
@@ -90,7 +90,8 @@ static int take_page_size(struct request *r, const struct base_json_walk *walk,
         size = 10 * size + (c - '0');
     }
     if (size < 1 || size > PAGE_ROWS_MAX)
-        return base_err_set(err, BASE_E_INVALID, "page_size is 1 to %d", PAGE_ROWS_MAX);
+        return base_err_set(err, BASE_E_INVALID, "page_size must be between 1 and %d",
+                            PAGE_ROWS_MAX);
     r->options.page_size = size;
     return BASE_OK;
 }
@@ -149,16 +150,17 @@ static int read_body(struct request *r, struct base_slice body, struct base_err 
             rc = take_trace(r, &walk, err);
         else
             rc = base_err_set(err, BASE_E_INVALID,
-                              "\"%.*s\" is none of query, values, consistency, keyspace, "
-                              "page_size, paging_state, "
-                              "trace",
+                              "unknown field \"%.*s\"; expected query, values, consistency, "
+                              "keyspace, page_size, paging_state or trace",
                               BASE_SLICE_ARG(key));
         if (rc != BASE_OK)
             return rc;
     }
     if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "the body must be a JSON object");
-    return r->text.len ? BASE_OK : base_err_set(err, BASE_E_INVALID, "the body has no \"query\"");
+        return base_err_wrap(err, rc, "the request body must be a JSON object");
+    return r->text.len
+               ? BASE_OK
+               : base_err_set(err, BASE_E_INVALID, "the request body has no \"query\" field");
 }
 
 /* Converts one JSON value per bind marker to the marker's type. */
@@ -187,10 +189,12 @@ static int bind_values(struct request *r, struct base_err *err)
         r->item_count++;
     }
     if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "the body's \"values\" must be a JSON array");
+        return base_err_wrap(err, rc, "\"values\" must be a JSON array");
     if (more || r->item_count != count)
-        return base_err_set(err, BASE_E_INVALID,
-                            "the statement has %zu markers: \"values\" must have as many", count);
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "the statement has %zu bind markers; \"values\" must have the same number of elements",
+            count);
     starts[count] = r->values.len;
     for (size_t i = 0; i < count; i++)
         r->items[i].bytes = base_slice(r->values.data + starts[i], starts[i + 1] - starts[i]);
@@ -283,7 +287,9 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     }
     base_json_close_object(&w);
     rc = base_json_finish(&w);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "the answer: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? BASE_OK
+               : base_err_set(err, rc, "cannot encode the response: %s", base_err_words(rc));
 }
 
 /* Runs the statement. An untraced request that presented the token or the cluster secret runs as an
@@ -295,8 +301,8 @@ static int run(struct request *r, const struct cql_result **result, struct base_
         return node_query_run(r->query, r->items, r->item_count, &r->options, result, err);
     if (r->text.len + r->values.len > CLIENT_SIZE_MAX)
         return base_err_set(err, BASE_E_LIMIT,
-                            "a role's statement, or a traced one, has at most %d bytes here: send "
-                            "it by a CQL client",
+                            "a statement that is traced or runs as a role is limited to %d bytes "
+                            "over HTTP; send it with a CQL client",
                             CLIENT_SIZE_MAX);
     return nodei_query_run_for(r->query, &r->client, r->items, r->item_count, &r->options, result,
                                err);

@@ -159,8 +159,8 @@ static int find_member(struct serveri_forwards *forwards, struct base_slice name
     if (forwards->stopping)
         return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
     if (*member < 0)
-        return base_err_set(err, BASE_E_NOTFOUND, "%s is no member of the cluster: see status",
-                            text);
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "%s is not a member of the cluster; see `ringlet status`", text);
     if (base_uuid_equal(ring->members[*member].host_id,
                         forwards->cluster->node->identity.host_id)) {
         *member = -1;
@@ -168,8 +168,8 @@ static int find_member(struct serveri_forwards *forwards, struct base_slice name
     }
     repl_peer_get(repl, (size_t)*member, &info);
     return info.alive ? BASE_OK
-                      : base_err_set(err, BASE_E_UNAVAILABLE, "%s is down, as far as %s knows",
-                                     text, forwards->cluster->address);
+                      : base_err_set(err, BASE_E_UNAVAILABLE, "%s is down according to %s", text,
+                                     forwards->cluster->address);
 }
 
 static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_http_request *request)
@@ -224,7 +224,7 @@ void serveri_forwards_stop(struct serveri_forwards *forwards)
     while (forwards->first) {
         struct base_err err = {0};
         base_err_set(&err, BASE_E_CLOSED,
-                     "the node is stopping: the other one may still do what it was asked");
+                     "the node is stopping; the forwarded command may still run on the other node");
         net_http_respond_error(forwards->first->request, &err);
         forward_free(forwards->first);
     }

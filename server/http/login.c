@@ -179,8 +179,8 @@ int serveri_sender_check(const struct serveri_sender *asker, enum nodei_rights n
     if (asker->has_secret || asker->principal)
         return nodei_principal_check(asker->principal, needed, err);
     return base_err_set(err, BASE_E_UNAUTHORIZED,
-                        "this needs the token of the data directory's private file "
-                        "(Authorization: Bearer …)");
+                        "authentication required: send the token from the data directory's private "
+                        "token file (Authorization: Bearer …)");
 }
 
 /* Responses. */
@@ -317,10 +317,10 @@ void serveri_logins_begin(struct serveri_logins *logins, struct net_http_request
     if (rc == BASE_OK && logins->stopping)
         rc = base_err_set(&err, BASE_E_CLOSED, "the node is stopping");
     if (rc == BASE_OK && !nodei_auth_is_required(logins->cluster->node))
-        rc = base_err_set(&err, BASE_E_INVALID,
-                          "this node asks no role for a password (authenticator: "
-                          "AllowAllAuthenticator): show its token instead, the data directory's "
-                          "file \"token\"");
+        rc = base_err_set(
+            &err, BASE_E_INVALID,
+            "this node does not use password login (authenticator: AllowAllAuthenticator); use the "
+            "token in the data directory's \"token\" file instead");
     if (rc == BASE_OK)
         rc = copy_string_member(base_buf_view(&body), "user", l->login.user, sizeof l->login.user,
                                 &err);

@@ -60,20 +60,21 @@ static int read_body(struct statements *s, struct base_slice body, struct base_e
         base_buf_reset(&text);
         if (!value || walk.first.kind != BASE_JSON_STRING)
             rc = base_err_set(err, BASE_E_INVALID,
-                              "\"%.*s\": there are query, keyspace, consistency, each a text",
+                              "invalid field \"%.*s\": expected query, keyspace or consistency, "
+                              "each with a string value",
                               BASE_SLICE_ARG(key));
         else if (base_json_unescape(&walk.first, &text) != BASE_OK ||
                  !(*value = base_arena_strdup(&s->arena, base_buf_view(&text))))
-            rc = base_err_no_memory(err, "the body");
+            rc = base_err_no_memory(err, "request body");
         else if (strlen(*value) < text.len)
-            rc = base_err_set(err, BASE_E_INVALID, "\"%.*s\" has a NUL, where its text would end",
+            rc = base_err_set(err, BASE_E_INVALID, "field \"%.*s\" contains a NUL character",
                               BASE_SLICE_ARG(key));
         if (rc != BASE_OK)
             break;
     }
     base_buf_fini(&text);
     if (rc == BASE_OK && !s->query)
-        rc = base_err_set(err, BASE_E_INVALID, "the body has no \"query\"");
+        rc = base_err_set(err, BASE_E_INVALID, "the request body has no \"query\" field");
     return rc;
 }
 
@@ -84,7 +85,8 @@ static int make_input(struct statements *s, struct base_err *err)
     size_t len = strlen(s->query);
     s->input = memfd_create("sql", MFD_CLOEXEC);
     if (s->input < 0 || pwrite(s->input, s->query, len, 0) != (ssize_t)len)
-        return base_err_set(err, base_err_from_errno(errno), "the statements: %s", strerror(errno));
+        return base_err_set(err, base_err_from_errno(errno), "cannot buffer the statements: %s",
+                            strerror(errno));
     return BASE_OK;
 }
 
@@ -140,7 +142,8 @@ static int start(struct statements *s, const char *program, const char *dir, str
     argv[argc++] = "--";
     argv[argc++] = (char *)(uintptr_t)dir;
     if (pipe2(pipe_ends, O_CLOEXEC) != 0)
-        return base_err_set(err, base_err_from_errno(errno), "a pipe: %s", strerror(errno));
+        return base_err_set(err, base_err_from_errno(errno), "cannot create a pipe: %s",
+                            strerror(errno));
     s->output = pipe_ends[0];
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attributes;
@@ -189,17 +192,17 @@ static int read_output(struct statements *s, struct base_clock *clock, const ato
             continue;
         rc = base_buf_reserve(out, READ_SIZE);
         if (rc != BASE_OK)
-            return base_err_set(err, rc, "the results have more than %zu MiB: ask for less",
+            return base_err_set(err, rc, "the results exceed %zu MiB; select less data",
                                 out->len_max >> 20);
         ssize_t n = read(s->output, out->data + out->len, READ_SIZE);
         if (n <= 0)
             return BASE_OK;
         out->len += (size_t)n;
     }
-    return base_err_set(err, BASE_E_TIMEOUT,
-                        "the statements took longer than %d s: by `ringlet sql` in a terminal they "
-                        "may",
-                        TIME_MS_MAX / 1000);
+    return base_err_set(
+        err, BASE_E_TIMEOUT,
+        "the statements timed out after %d s; use `ringlet sql` in a terminal for longer ones",
+        TIME_MS_MAX / 1000);
 }
 
 /* Reaps the child after its output has ended, and checks its exit status. A normal exit has status
@@ -215,11 +218,11 @@ static int check_exit_status(struct statements *s, struct base_err *err)
         return BASE_OK;
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
         return base_err_set(err, BASE_E_NOMEM,
-                            "the statements were killed, as happens when memory runs out; some may "
-                            "have taken effect");
+                            "the process running the statements was killed, possibly because "
+                            "memory ran out; some may have taken effect");
     return base_err_set(err, BASE_E_INTERNAL,
-                        "the program that ran the statements broke off (%s %d); some may have "
-                        "taken effect",
+                        "the process running the statements terminated abnormally (%s %d); some "
+                        "may have taken effect",
                         WIFSIGNALED(status) ? "signal" : "status",
                         WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
 }
@@ -247,7 +250,7 @@ static int put_results(struct base_slice lines, struct base_buf *json, struct ba
     for (const uint8_t *at = lines.data, *line_end; at < end && rc == BASE_OK; at = line_end + 1) {
         line_end = memchr(at, '\n', (size_t)(end - at));
         if (!line_end)
-            return base_err_set(err, BASE_E_NOMEM, "the statements took more memory than there is");
+            return base_err_set(err, BASE_E_NOMEM, "the statements ran out of memory");
         if (at > lines.data)
             rc = base_buf_put_u8(json, ',');
         if (rc == BASE_OK)
@@ -255,7 +258,9 @@ static int put_results(struct base_slice lines, struct base_buf *json, struct ba
     }
     if (rc == BASE_OK)
         rc = base_buf_put_str(json, "]}");
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "the answer: %s", base_err_words(rc));
+    return rc == BASE_OK
+               ? BASE_OK
+               : base_err_set(err, rc, "cannot encode the response: %s", base_err_words(rc));
 }
 
 int serveri_http_sql(const struct nodei_cluster *cluster, const struct nodei_principal *principal,
@@ -266,8 +271,8 @@ int serveri_http_sql(const struct nodei_cluster *cluster, const struct nodei_pri
     struct base_buf lines;
     if (!cluster->program)
         return base_err_set(err, BASE_E_NOTFOUND,
-                            "this node is part of another program, which has SQL itself; the "
-                            "dashboard's console needs a node of `ringlet node`");
+                            "the SQL console requires a node started with `ringlet node`; this "
+                            "node is embedded in an application, which runs SQL itself");
     base_arena_init(&s.arena);
     base_buf_init(&lines, json->len_max / 2);
     int rc = read_body(&s, body, err);

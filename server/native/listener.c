@@ -36,8 +36,8 @@ static struct net_stream_server_config server_config(const struct node *node)
     return (struct net_stream_server_config){
         .host = rpc_host(s),
         .port = (uint16_t)s->native_transport_port,
-        .port_hint = "another node, or Cassandra? choose a place with --cql HOST:PORT, or "
-                     "--start_native_transport=false",
+        .port_hint = "another node or Cassandra may be using the port; choose another address with "
+                     "--cql HOST:PORT, or use --start_native_transport=false",
         .tls = {.certificate = s->client_encryption ? s->client_certificate : NULL,
                 .key = s->client_key[0] ? s->client_key : NULL,
                 .ca = s->client_ca[0] ? s->client_ca : NULL,
@@ -65,20 +65,21 @@ int serveri_native_check(struct node *node, struct base_err *err)
     const char *host = rpc_host(s);
     if (s->client_encryption && (!s->client_certificate[0] || !s->client_key[0]))
         return base_err_set(err, BASE_E_CONFIG,
-                            "client_encryption_options need .certificate and .key (PEM files)");
+                            "client_encryption_options requires .certificate and .key (PEM files)");
     if (s->client_encryption && s->client_auth && !s->client_ca[0])
-        return base_err_set(err, BASE_E_CONFIG,
-                            "client_encryption_options.require_client_auth needs .ca (a PEM file)");
+        return base_err_set(
+            err, BASE_E_CONFIG,
+            "client_encryption_options.require_client_auth requires .ca (a PEM file)");
     if (is_open_to_all(node) && !s->allow_all_beyond_loopback)
         return base_err_set(err, BASE_E_CONFIG,
-                            "serve CQL on %s: beyond loopback clients must log in; set "
-                            "authenticator: PasswordAuthenticator (or keep "
-                            "rpc_address on loopback, or start_native_transport: false)",
+                            "cannot serve CQL on %s: a non-loopback address requires "
+                            "authentication; set authenticator: PasswordAuthenticator (or keep "
+                            "rpc_address on loopback, or set start_native_transport: false)",
                             host);
     if (net_address_is_wildcard(host) && !s->broadcast_rpc_address[0])
         return base_err_set(err, BASE_E_CONFIG,
-                            "serve CQL on %s: clients cannot reach a node there by that name; set "
-                            "broadcast_rpc_address",
+                            "cannot serve CQL on %s: clients cannot connect to a wildcard address; "
+                            "set broadcast_rpc_address",
                             host);
     const struct net_stream_server_config config = server_config(node);
     return net_stream_probe(&config, err);
@@ -203,7 +204,7 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
     serveri_events_publish(native);
     nodei_native_announce(node, node->cluster->repl, port);
     base_logf(node->log, BASE_LOG_INFO, "serving CQL on %s:%u%s", config.host, port,
-              config.tls.certificate ? config.tls_optional ? " (TLS or not)" : " (TLS)" : "");
+              config.tls.certificate ? config.tls_optional ? " (TLS optional)" : " (TLS)" : "");
     if (is_open_to_all(node))
         base_logf(node->log, BASE_LOG_WARN,
                   "allow_all_beyond_loopback: any client that reaches port %u can read and write "

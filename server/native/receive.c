@@ -145,7 +145,7 @@ static void reject_too_big(struct serveri_native_conn *conn, const struct cql_me
         native->stats.overloaded++;
         serveri_conn_respond_code(conn, m->stream, CQL_ERROR_OVERLOADED,
                                   "Server is in overloaded state: a message of this size is never "
-                                  "taken (%s); see native_transport_max_request_data_in_flight",
+                                  "accepted (%s); see native_transport_max_request_data_in_flight",
                                   base_err_text(err));
     }
 }

@@ -275,13 +275,14 @@ static int refuse_large(const struct serveri_native_request *r, size_t done, str
 {
     size_t bytes = r->body.len + r->arena.size_bytes;
     if (r->alone)
-        return base_err_set(err, BASE_E_INVALID, /* a retry cannot succeed */
-                            "Batch too large: %zu of its %zu statements have taken %zu bytes; "
-                            "prepared ones take less (native_transport_max_request_data_in_flight)",
-                            done, r->batch.statement_count, bytes);
+        return base_err_set(
+            err, BASE_E_INVALID, /* a retry cannot succeed */
+            "Batch too large: %zu of its %zu statements already use %zu bytes; prepared statements "
+            "use less (see native_transport_max_request_data_in_flight)",
+            done, r->batch.statement_count, bytes);
     return base_err_set(err, BASE_E_OVERLOADED,
-                        "Server is in overloaded state: %zu statements of a batch have taken "
-                        "%zu bytes, and there is no room for more",
+                        "Server is in overloaded state: %zu statements of a batch already use %zu "
+                        "bytes, and there is no capacity for more",
                         done, bytes);
 }
 

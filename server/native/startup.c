@@ -114,12 +114,12 @@ static void handle_startup(struct serveri_native_conn *conn, const struct cql_me
     size_t count;
     if (conn->stage != SERVERI_NATIVE_NEW) {
         protocol_error(conn, m,
-                       "Unexpected message STARTUP, the connection is initialized already");
+                       "Unexpected message STARTUP, the connection is already initialized");
         return;
     }
     base_arena_init(&arena);
     if (!cql_wire_get_string_map(&r, &arena, &pairs, &count)) {
-        protocol_error(conn, m, "A STARTUP is cut off or damaged");
+        protocol_error(conn, m, "Truncated or malformed STARTUP message");
         goto out;
     }
     struct base_slice version = cql_wire_map_get(pairs, count, "CQL_VERSION");
@@ -199,7 +199,7 @@ static bool take_credentials(struct base_slice token, struct nodei_login *login,
     const uint8_t *end = token.data + token.len;
     const uint8_t *user = token.len ? memchr(token.data, 0, token.len) : NULL;
     const uint8_t *password = user ? memchr(user + 1, 0, (size_t)(end - user) - 1) : NULL;
-    *fault = "Credentials are not of the form of SASL PLAIN";
+    *fault = "Credentials are not in SASL PLAIN format";
     if (!password)
         return false;
     size_t user_len = (size_t)(password - user) - 1, password_len = (size_t)(end - password) - 1;
@@ -226,7 +226,8 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     const char *fault = "No credentials";
     bool is_null;
     if (conn->stage != SERVERI_NATIVE_AUTHENTICATING || conn->login) {
-        protocol_error(conn, m, "Unexpected message AUTH_RESPONSE, nobody asked");
+        protocol_error(conn, m,
+                       "Unexpected message AUTH_RESPONSE, no authentication response is expected");
         return;
     }
     struct login *l = calloc(1, sizeof *l);
@@ -270,7 +271,7 @@ static void handle_register(struct serveri_native_conn *conn, const struct cql_m
     base_arena_init(&arena);
     bool ok = cql_wire_get_string_list(&r, &arena, &names, &count);
     if (!ok)
-        protocol_error(conn, m, "A REGISTER is cut off or damaged");
+        protocol_error(conn, m, "Truncated or malformed REGISTER message");
     for (size_t i = 0; ok && i < count; i++) {
         int kind = cql_event_by_name(names[i]);
         ok = kind >= 0;

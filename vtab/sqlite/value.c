@@ -157,7 +157,7 @@ int vtabi_token(const struct base_table *table, int argc, sqlite3_value **argv, 
         struct base_sql_value sql;
         vtabi_value_get(argv[i], &sql);
         rc = sql.kind == BASE_SQL_NULL
-                 ? base_err_set(err, BASE_E_INVALID, "is NULL")
+                 ? base_err_set(err, BASE_E_INVALID, "must not be NULL")
                  : base_value_from_sql(table->columns[i].type, &sql, &values, err);
         if (rc != BASE_OK)
             rc = base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(table->name),
