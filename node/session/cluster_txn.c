@@ -130,6 +130,13 @@ int nodei_merge_partition(const struct base_mutation *all, size_t count, size_t 
 static void finish_write(struct plain *p)
 {
     struct repl_write *write = p->write;
+    struct repl_outcome *outcome = &write->outcome;
+    /* After a commit, the write must not fail with a code that means that nothing was written. */
+    if (outcome->rc != BASE_OK && p->has_committed &&
+        base_err_outcome(outcome->rc) != BASE_OUTCOME_MAYBE)
+        outcome->rc =
+            base_err_wrap(&outcome->err, BASE_E_UNKNOWN,
+                          "partial write: earlier partitions remain written; for the rest");
     base_buf_fini(&p->mutations);
     base_arena_fini(&p->arena);
     free(p);
@@ -188,12 +195,8 @@ static void start_next_transaction(struct plain *p)
 static void transaction_done(struct nodei_transaction *t)
 {
     struct plain *p = BASE_CONTAINER(t, struct plain, transaction);
-    struct repl_outcome *outcome = &p->write->outcome;
-    *outcome = t->outcome;
-    if (outcome->rc == BASE_E_UNAVAILABLE && p->has_committed) /* not safe to retry blindly */
-        outcome->rc = base_err_wrap(&outcome->err, BASE_E_UNKNOWN,
-                                    "partial write: earlier partitions remain written");
-    p->has_committed = true;
+    p->write->outcome = t->outcome;
+    p->has_committed |= t->outcome.rc == BASE_OK;
     if (t->outcome.rc == BASE_OK && p->next < p->count)
         start_next_transaction(p);
     else
