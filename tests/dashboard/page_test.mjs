@@ -214,7 +214,7 @@ const tests = {
             .getByText('Flush memtables to SSTables')
             .waitFor();
         await dialog.getByRole('button', { name: 'flush' }).click();
-        await sees(page, /role guest is no superuser/);
+        await sees(page, /role guest is not a superuser/);
 
         await page.getByRole('button', { name: 'Log out guest' }).click();
         await page.getByRole('button', { name: 'Log in' }).click();

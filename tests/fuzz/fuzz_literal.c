@@ -212,7 +212,7 @@ static bool value_of(struct base_arena *arena, const char *form, struct base_sli
     /* The selector [a, b] contains a null if the row has no `a`. Such a list is returned to the
      * client but never stored. */
     bool valid = base_value_validate(*result, out->bytes, &err) == BASE_OK;
-    require(valid || (!type && strstr(err.text, "null is not possible inside a collection")));
+    require(valid || (!type && strstr(err.text, "null is not allowed inside a collection")));
     return valid;
 }
 

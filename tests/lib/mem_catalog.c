@@ -124,11 +124,12 @@ static int check_pairs(const struct mem_catalog *store, const struct cat_pair *p
     for (size_t i = 0; i < n; i++) {
         bool found;
         if (pairs[i].key.len == 0 || pairs[i].key.len > CAT_KEY_LEN_MAX)
-            return base_err_set(err, BASE_E_LIMIT, "catalog (memory): a key of %zu bytes",
+            return base_err_set(err, BASE_E_LIMIT,
+                                "catalog (memory): invalid key length of %zu bytes",
                                 pairs[i].key.len);
         find(store, pairs[i].key, &found);
         if (pairs[i].must_be_new && found)
-            return base_err_set(err, BASE_E_EXISTS, "catalog (memory): key %.*s is there already",
+            return base_err_set(err, BASE_E_EXISTS, "catalog (memory): key %.*s already exists",
                                 BASE_SLICE_ARG(pairs[i].key));
     }
     return BASE_OK;

@@ -106,7 +106,7 @@ bool registers_check(struct registers *r, unsigned which, const char *last, char
         if (a->which != which || a->end == UINT64_MAX)
             continue;
         if (a->position < 0) {
-            snprintf(complaint, 256, "register %u: %s was %s, and is no part of what came to be",
+            snprintf(complaint, 256, "register %u: %s was %s, but is not in the final history",
                      which, *a->to ? a->to : a->from, *a->to ? "written" : "read");
             return false;
         }

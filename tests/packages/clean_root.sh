@@ -18,7 +18,7 @@ start_system() {
     groups=/sys/fs/cgroup
     [ -e $groups/cgroup.procs ] || groups=$groups/systemd # cgroup v1
     mkdir $groups/ringlet-test.$$ 2>/dev/null ||
-        skip "all before this is well, but cgroups cannot be made here, which systemd needs"
+        skip "the earlier checks passed, but systemd requires cgroups, which cannot be created here"
     umount -l "$root/dev" "$root/proc"
     "$source/tests/packages/boot" "$root" >"$work/boot.log" 2>&1 &
     system=$!

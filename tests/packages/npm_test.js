@@ -40,10 +40,10 @@ async function clusters() {
     await one.pause(1);
     assert.strictEqual((await one.execute('SELECT key FROM system.local', [], { consistency: 'ONE' })).length, 1);
     await one.resume(1);
-    await assert.rejects(one.kill(9), /no node "9"/);
+    await assert.rejects(one.kill(9), /node "9" does not exist/);
     await assert.rejects(two.execute('SELEKT'), /SELEKT|expected/);
     const taken = Number(new URL(two.url).port);
-    await assert.rejects(ringlet.Cluster.start(1, { port: taken }), /is taken by the ringlet node/);
+    await assert.rejects(ringlet.Cluster.start(1, { port: taken }), /is in use by the ringlet node/);
     await Promise.all([one.close(), two.close()]);
     assert(!fs.existsSync(one.directory) && !fs.existsSync(two.directory));
     assert.throws(() => ringlet.load({}), /better-sqlite3/);

@@ -182,7 +182,7 @@ static uint64_t read_partition(struct place *p, unsigned table, uint32_t partiti
         bool ok = base_row_decode(item.row, &row);
         struct base_cells it = base_cells_begin(&row);
         if (!ok || base_cells_next(&it, &cell) != 1 || cell.value.len != 8 || at >= max)
-            fail("a row is not what was written", NULL);
+            fail("a row differs from what was written", NULL);
         values[at] = base_get_le64(cell.value.data);
         n++;
     }
@@ -211,14 +211,14 @@ static uint64_t check_thread(struct place *p, uint64_t t, uint64_t acked)
         rows += read_partition(p, 0, (uint32_t)(t * 16 + i), a, n + 2);
     for (uint64_t s = 1; s <= n; s++)
         if (a[s] != s)
-            fail("a group is there only in part: table A lacks a row", NULL);
+            fail("a group is incomplete: table A lacks a row", NULL);
     if (rows != n)
-        fail("a group is there only in part: table A has a row too many", NULL);
+        fail("a group is incomplete: table A has an extra row", NULL);
     free(a);
     read_partition(p, 1, (uint32_t)t, b, B_ROWS);
     for (uint64_t s = n > B_ROWS ? n - B_ROWS + 1 : 1; s <= n; s++)
         if (b[s % B_ROWS] != s)
-            fail("a group is there only in part: table B has an older row", NULL);
+            fail("a group is incomplete: table B has an older row", NULL);
     return n;
 }
 

@@ -128,7 +128,7 @@ static void check(struct scene *s, bool reversed, bool keep)
     AGAIN(s, read_all(s, s->pkey, reversed, keep, seen, &err));
     for (size_t i = 0; i < GROUPS; i++)
         if (seen[i] != s->acked[i])
-            fail(s, seen[i] ? "a refused group is there" : "an acknowledged group is not there", 0,
+            fail(s, seen[i] ? "a rejected group is present" : "an acknowledged group is missing", 0,
                  NULL);
 }
 

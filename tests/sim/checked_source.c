@@ -68,7 +68,7 @@ static int checked_partition(struct base_source *base, struct base_partition *ou
     c->open = BASE_DELETION_NONE;
     struct base_row row;
     if (out->static_row.len && !base_row_decode(out->static_row, &row))
-        complain(c, "a static row does not decode", NULL);
+        complain(c, "cannot decode a static row", NULL);
     return BASE_OK;
 }
 
@@ -81,7 +81,7 @@ static void check_marker(struct checked_source *c, const struct base_item *item)
     if (base_deletion_equal(from, to))
         complain(c, "a marker changes nothing", item);
     if (item->ckey.len == 0 || item->ckey.data[item->ckey.len - 1] == 0x20)
-        complain(c, "a marker stands on a row", item);
+        complain(c, "a range tombstone marker has the same key as a row", item);
     c->open = to;
 }
 
@@ -93,7 +93,7 @@ static int checked_next(struct base_source *base, struct base_item *out, struct 
         return rc;
     if (out->kind == BASE_ITEM_END) {
         if (!base_deletion_is_none(c->open))
-            complain(c, "a range deletion is open at the end of a partition", out);
+            complain(c, "unterminated range tombstone at the end of a partition", out);
         return BASE_OK;
     }
     if (c->has_item) {

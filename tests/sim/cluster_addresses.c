@@ -92,5 +92,5 @@ static bool addresses_are_recorded(struct cluster_world *w, void *unused)
 void cad_check(struct cluster_world *w)
 {
     if (!cluster_run_until(w, addresses_are_recorded, NULL, 120 * CLUSTER_S))
-        cluster_fail(w, "a member's address in the ring is not the one at which it listens");
+        cluster_fail(w, "a member's address in the ring differs from its listen address");
 }

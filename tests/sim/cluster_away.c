@@ -103,7 +103,7 @@ void ca_pass(struct cluster_world *w, struct cl_load *load, uint64_t for_ns)
 {
     cl_stop(load);
     if (!cluster_run_until(w, cl_is_idle, load, 60 * CLUSTER_S))
-        cluster_fail(w, "a client's request does not end");
+        cluster_fail(w, "a client's request did not finish");
     for (uint64_t passed = 0; passed < for_ns; passed += STEP_NS) {
         cluster_run(w, STEP_NS);
         compact_all(w);

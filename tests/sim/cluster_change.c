@@ -82,7 +82,7 @@ static void check_set(struct cluster_world *w, const struct ring_state *ring,
                      ring->epoch);
     for (size_t i = 0; i < set->count; i++) {
         if (set->members[i] >= ring->member_count)
-            cluster_fail(w, "a range has an owner that is no member");
+            cluster_fail(w, "a range has an owner that is not a member");
         for (size_t k = 0; k < i; k++)
             if (set->members[k] == set->members[i])
                 cluster_fail(w, "a range has an owner twice");
@@ -202,7 +202,7 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
     log->schema = schema;
     log->ring = ring;
     if (!ring_state_check(ring))
-        cluster_fail(load->w, "after entry %" PRIu64 " the ring is none", epoch);
+        cluster_fail(load->w, "the ring is invalid after entry %" PRIu64, epoch);
     if (change.kind < BASE_COUNT(load->applied_changes))
         load->applied_changes[change.kind]++;
     if (!wl_record_change(load->workloads, &change) && change.kind == BASE_CHANGE_TABLE_CREATE)
@@ -243,7 +243,7 @@ static void part(struct cl_load *load, uint64_t upto)
     for (size_t i = 0; i < all.count && all.entries[i].epoch <= upto; i++)
         put_entry(&load->log, &all.entries[i]);
     if (!load->log.count)
-        cluster_fail(load->w, "a new group is formed of none");
+        cluster_fail(load->w, "quorum recovery formed an empty group");
     const struct cl_entry *last = &load->log.entries[load->log.count - 1];
     load->log.schema = base_schema_acquire(last->schema);
     load->log.ring = ring_state_acquire(last->ring);
@@ -273,7 +273,7 @@ static void begin_group(struct cl_load *load, struct base_slice entry)
     base_arena_init(&arena);
     CL_OK(base_change_decode(&arena, entry, &change, &err));
     if (load->model.group_tick)
-        cluster_fail(load->w, "a second new group is formed");
+        cluster_fail(load->w, "quorum recovery formed a second group");
     part(load, change.expected_epoch);
     base_arena_fini(&arena);
 }
@@ -320,7 +320,7 @@ void cl_on_state(struct cluster_node *node, uint64_t epoch, uint64_t digest)
         cluster_fail(load->w, "%s has a state at epoch %" PRIu64 ", which is not in the log",
                      node->address, epoch);
     if (entry->digest != digest)
-        cluster_fail(load->w, "%s has another state at epoch %" PRIu64 " than the log leads to",
+        cluster_fail(load->w, "%s: the state at epoch %" PRIu64 " does not match the log",
                      node->address, epoch);
 }
 
@@ -392,8 +392,7 @@ void cl_check_log(struct cl_load *load)
             continue;
         const struct cl_entry *entry = entry_at(log, a->epoch);
         if (!entry || !is_change(entry->bytes, a))
-            cluster_fail(load->w,
-                         "a change that was acknowledged at epoch %" PRIu64 " is not there",
+            cluster_fail(load->w, "a change that was acknowledged at epoch %" PRIu64 " is missing",
                          a->epoch);
     }
 }
@@ -684,7 +683,7 @@ static void propose_drop(struct cl_load *load, unsigned index)
     cluster_node_sync_clock(node);
     repl_change_start(node->repl, &change);
     if (!cluster_run_until(load->w, is_drop_done, &done, 600 * CLUSTER_S))
-        cluster_fail(load->w, "ALTER KEYSPACE does not end");
+        cluster_fail(load->w, "ALTER KEYSPACE did not finish");
     base_arena_fini(&arena);
 }
 

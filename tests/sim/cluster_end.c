@@ -73,7 +73,7 @@ static const char *unrest(struct cluster_world *w, struct cl_load *load, size_t 
             continue;
         if (!node->coordinator_only && repl_epoch(node->repl) != load->log.schema->epoch)
             /* A coordinator-only node is exempt because it fetches the log on demand. */
-            return "it does not know the whole log";
+            return "its metadata log is incomplete";
         for (size_t k = 0; k < w->options.nodes; k++) {
             /* A coordinator-only node learns of new members only when it has a request. */
             if (w->nodes[k].outside || (node->coordinator_only && w->options.late) ||
@@ -160,7 +160,7 @@ static void repair_all(struct cluster_world *w)
             cluster_node_sync_clock(node);
             repl_repair_start(node->repl, &repair);
             if (!cluster_run_until(w, is_over, &over, SETTLE_MAX_NS))
-                cluster_fail(w, "%s: a repair does not end", node->address);
+                cluster_fail(w, "%s: a repair did not finish", node->address);
         }
         if (!node->outside && repair.outcome.rc != BASE_OK)
             cluster_fail(w, "%s: a repair fails after healing: %s", node->address,
@@ -375,7 +375,7 @@ static void check_inbounds(struct cluster_world *w)
 void ce_converge(struct cluster_world *w, struct cl_load *load, bool disks_failed)
 {
     if (!cluster_run_until(w, cl_is_idle, load, 60 * CLUSTER_S))
-        cluster_fail(w, "after healing a client's request does not end");
+        cluster_fail(w, "a client's request did not finish after healing");
     ce_await_service(w, load);
     settle(w, load);
     /* An operator must repair after a quorum recovery, or if hints are disabled. */

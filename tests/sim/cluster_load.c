@@ -396,7 +396,8 @@ static void check_found(struct cl_client *c)
     struct base_cell cell;
     uint64_t count = 0, found = 0;
     if (!base_conditions_current_check(c->write.current) || !base_get_varint(&in, &count))
-        cluster_fail(c->load->w, "condition: what was found is damaged (operation %" PRIu64 ")",
+        cluster_fail(c->load->w,
+                     "condition: cannot decode the current values (operation %" PRIu64 ")",
                      c->op->number);
     while (count-- > 0 && base_get_bytes(&in, &ckey) && base_get_bytes(&in, &encoded)) {
         if (ckey.len == 0 || !base_row_decode(encoded, &row))

@@ -110,7 +110,7 @@ static void look(struct cluster_world *w, struct cluster_event *event)
             (repl_stage(node->repl) != REPL_REFUSED && repl_stage(node->repl) != REPL_LEFT))
             continue;
         if (ring_member_find(m->load->log.ring, node->host_id) >= 0)
-            cluster_fail(w, "%s is a member and gives up: %s", node->address,
+            cluster_fail(w, "%s is a member but gave up: %s", node->address,
                          repl_stage_text(node->repl));
         cl_kill(m->load, node, false);
         node->outside = true;

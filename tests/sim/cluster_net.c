@@ -377,7 +377,8 @@ static bool find_address(struct cluster_world *w, struct base_slice address, siz
 static void check_sender(struct cluster_node *node, const struct base_message *message)
 {
     if (!base_uuid_equal(message->sender, node->host_id) || message->generation != node->generation)
-        cluster_fail(node->world, "%s: sends a message in another's name", node->address);
+        cluster_fail(node->world, "%s: sent a message with another node as its sender",
+                     node->address);
 }
 
 static int transport_send(struct repl_transport *t, struct base_slice address, struct base_uuid to,
@@ -411,7 +412,7 @@ static void transport_reply(struct repl_transport *t, struct repl_inbound *in,
         check_sender(node, message);
         if (!(message->flags & BASE_MESSAGE_REPLY) || message->id != in->message.id ||
             in->message.flags & BASE_MESSAGE_ONE_WAY)
-            cluster_fail(node->world, "%s: a reply that is none", node->address);
+            cluster_fail(node->world, "%s: invalid reply", node->address);
         struct cluster_message *m = copy(message, message->body);
         m->from = node->index;
         m->to = request->from;

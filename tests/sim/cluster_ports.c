@@ -288,7 +288,7 @@ static int store_write(struct cluster_node *node, struct repl_store_op *op)
     size_t count = 0;
     while (base_reader_left(&in)) {
         if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
-            cluster_fail(node->world, "%s: a damaged mutation was given to the store",
+            cluster_fail(node->world, "%s: a malformed mutation was passed to the store",
                          node->address);
         count++;
         trace_mutation(node, &m);

@@ -68,7 +68,7 @@ void cg_recover(struct cg_quorum_recovery *g)
     struct cluster_world *w = g->w;
     for (unsigned k = 0; !g->load->model.group_tick; k++) {
         if (k == ORDERS_MAX)
-            cluster_fail(w, "no new group is formed without %zu members: %s", g->count,
+            cluster_fail(w, "quorum recovery failed without %zu members: %s", g->count,
                          g->order.outcome.err.text);
         if (k == ORDERS_AMONG_FAULTS) /* recovery needs all survivors up at once */
             cf_heal(g->faults);

@@ -243,7 +243,7 @@ static unsigned row_of(struct cl_client *c, struct base_slice ckey)
             return r;
         }
     }
-    cluster_fail(c->load->w, "a read shows a row that it was not asked for, or that nobody wrote");
+    cluster_fail(c->load->w, "a read returned a row that was not requested or never written");
 }
 
 static void see_cell(struct cl_client *c, struct cm_observed *o, const struct base_cell *cell)
@@ -259,7 +259,7 @@ static void see_cell(struct cl_client *c, struct cm_observed *o, const struct ba
                               .ttl = cell->ttl};
     if (cell->value.len !=
         8 + (size_t)(o->value * 2654435761u % (c->load->options.value_len_max + 1)))
-        cluster_fail(c->load->w, "a read shows a value of another length than it was written with");
+        cluster_fail(c->load->w, "a read returned a value with the wrong length");
 }
 
 static void see_row(struct cl_client *c, struct cm_view *view, unsigned row, bool is_static,
@@ -269,7 +269,7 @@ static void see_row(struct cl_client *c, struct cm_view *view, unsigned row, boo
     struct base_cell cell;
     int more;
     if (!base_row_check(encoded) || !base_row_decode(encoded, &r))
-        cluster_fail(c->load->w, "a read shows a damaged row");
+        cluster_fail(c->load->w, "a read returned a corrupt row");
     if (r.flags & BASE_ROW_LIVENESS)
         view->atoms[cm_atom(row, 0)] =
             (struct cm_observed){.present = true, .ts = r.row_ts, .ttl = r.ttl};
@@ -368,7 +368,7 @@ static bool see_partition(struct cl_client *c, struct base_source *source,
     while (on) {
         int rc = source->ops->next(source, &item, &err);
         if (rc != BASE_OK)
-            cluster_fail(c->load->w, "a page: %s", err.text);
+            cluster_fail(c->load->w, "page: %s", err.text);
         if (item.kind == BASE_ITEM_END)
             break;
         if (item.kind == BASE_ITEM_ROW)
@@ -396,7 +396,7 @@ static bool see_stream(struct cl_client *c, struct base_source *stream)
     while (on) {
         int rc = live->ops->partition(live, &partition, &err);
         if (rc != BASE_OK)
-            cluster_fail(c->load->w, "a page: %s", err.text);
+            cluster_fail(c->load->w, "page: %s", err.text);
         if (!partition.pkey.len)
             break;
         on = see_partition(c, live, &partition);
@@ -522,7 +522,7 @@ static void cover_found(struct cl_client *c, unsigned p)
             view->atoms[cm_atom(row, which)].covered = false;
         if (must_have(c, p, row)) {
             snprintf(complaint, sizeof complaint,
-                     "a read by index misses row %u of partition %u, whose %c is %" PRIu64, row, p,
+                     "an index read missed row %u of partition %u, whose %c is %" PRIu64, row, p,
                      "lab"[c->sought.which], c -> sought.value);
             wrong(c, complaint);
         }

@@ -808,7 +808,7 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
     cad_check(w);
     ce_converge(w, &load, cf_harms_disks(&r.faults));
     if (!cluster_run_until(w, versions_are_known, NULL, 60 * CLUSTER_S))
-        cluster_fail(w, "a member's version is not what its program speaks");
+        cluster_fail(w, "a member's version does not match the version that its program supports");
     if (!s->quiet)
         print_end(w, &load);
     record_coverage(&load, &faults);
@@ -829,8 +829,7 @@ static void run_twice(const struct settings *s, uint64_t seed)
     uint64_t first = run_seed(s, seed), second = run_seed(s, seed);
     if (first == second)
         return;
-    fprintf(stderr,
-            "seed %" PRIu64 " does not run the same twice: %016" PRIx64 " and %016" PRIx64 "\n",
+    fprintf(stderr, "seed %" PRIu64 " is not deterministic: %016" PRIx64 " and %016" PRIx64 "\n",
             seed, first, second);
     exit(1);
 }

@@ -105,7 +105,7 @@ static uint64_t read_one(struct base_source *source)
         bool ok = base_row_decode(item.row, &row);
         struct base_cells it = base_cells_begin(&row);
         if (!ok || base_cells_next(&it, &cell) != 1 || cell.value.len != 8)
-            fail("a row is not what was written", NULL);
+            fail("a row differs from what was written", NULL);
         uint64_t v = base_get_le64(cell.value.data);
         if (n++ > 0 && v != s)
             fail("a mutation was seen in part", NULL);

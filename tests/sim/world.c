@@ -206,7 +206,7 @@ static int read_journal(struct world *w, const struct world_table *t, uint32_t n
         bool ok = base_row_decode(item.row, &row);
         struct base_cells it = base_cells_begin(&row);
         if (!ok || base_cells_next(&it, &cell) != 1 || cell.value.len != 8)
-            world_fail(w, "the journal's row is damaged");
+            world_fail(w, "the journal row is corrupt");
         *n = base_get_le64(cell.value.data);
     }
     source->ops->close(source);
@@ -245,7 +245,7 @@ static void settle_memory(struct world *w, uint64_t n)
     uint64_t least = w->ended == WORLD_CLOSED ? w->memory_seq : w->memory_kept;
     if (n < least || n > w->memory_seq)
         world_fail(w,
-                   "the journal of the table that is not logged says %" PRIu64 ", not %" PRIu64
+                   "the journal of the unlogged table contains %" PRIu64 ", not %" PRIu64
                    " to %" PRIu64,
                    n, least, w->memory_seq);
     model_rollback(w->memory_model, n);
@@ -578,7 +578,7 @@ static void compare(struct world *w, struct reader *r, struct base_slice ckey,
     bool ok = canonical_row(encoded, r->cmd.now_s, &w->scratch);
     struct base_slice got = base_buf_view(&w->scratch);
     if (!ok)
-        differ(w, r, "a row is damaged or holds something dead", ckey, &got);
+        differ(w, r, "a row is corrupt or contains deleted data", ckey, &got);
     if (r->at == r->expected.count)
         differ(w, r, "a row too many", ckey, &got);
     const struct view_entry *e = &r->expected.entries[r->at];

@@ -132,7 +132,8 @@ static void disconnect(struct session *s)
 {
     for (int i = 0; i < CONNECTIONS_MAX; i++) {
         if (s->connections[i].db)
-            must(sqlite3_close(s->connections[i].db) == SQLITE_OK, "close: a statement is left");
+            must(sqlite3_close(s->connections[i].db) == SQLITE_OK,
+                 "close: a statement was not finalized");
         s->connections[i].db = NULL;
     }
 }

@@ -299,7 +299,7 @@ def test_cqlengine_conditions(session):
                     lambda: Account.objects(name='b').if_exists().update(balance=8)):
         try:
             refused()
-            assert False, 'the condition does not hold'
+            assert False, 'the write was applied although its condition was not met'
         except LWTException as error:
             assert error.existing['[applied]'] is False, error.existing
     Account.objects(name='a').iff(balance=1).update(balance=5)

@@ -69,7 +69,7 @@ def test_nodes_come_and_go():
         cluster.pause(1)
         assert cluster.execute("SELECT key FROM system.local", consistency="ONE") == [{"key": "local"}]  # node2 again
         cluster.resume(1)
-        with pytest.raises(ringlet.ClusterError, match='no node "9"'):
+        with pytest.raises(ringlet.ClusterError, match='node "9" does not exist'):
             cluster.kill(9)
     assert not os.path.exists(cluster.directory)
     assert repr(cluster) == "<ringlet.Cluster, closed>"
@@ -78,7 +78,7 @@ def test_nodes_come_and_go():
 def test_what_is_wrong_is_said():
     with ringlet.Cluster(1) as cluster:
         port = int(cluster.url.rsplit(":", 1)[1])
-        with pytest.raises(ringlet.ClusterError, match=f"127.0.0.1:{port} is taken by the ringlet node"):
+        with pytest.raises(ringlet.ClusterError, match=f"127.0.0.1:{port} is in use by the ringlet node"):
             ringlet.Cluster(1, port=port)
         with pytest.raises(ringlet.ClusterError, match="CREATE|create|expected"):
             cluster.execute("CREATE TABEL t")
@@ -90,7 +90,7 @@ def test_options_are_the_nodes():
             Cluster(cluster.contact_points, port=cluster.port).connect()
         (row,) = cluster.execute("SELECT tokens FROM system.local")
         assert len(row["tokens"]) == 4
-    with pytest.raises(ringlet.ClusterError, match='there is no option "nope"'):
+    with pytest.raises(ringlet.ClusterError, match='unknown option "nope"'):
         ringlet.Cluster(1, options={"nope": 1})
 
 
@@ -103,7 +103,7 @@ def test_a_node_that_does_not_start_says_why():
         "except ringlet.ClusterError as error: print(error)"
     )
     said = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
-    assert "node1: ringlet: open " in said and "node1 ended with status 1" in said
+    assert "node1: ringlet: open " in said and "node1 exited with status 1" in said
 
 
 @pytest.mark.parametrize("child", ["", "if os.fork() == 0: time.sleep(1000)\n"])

@@ -133,7 +133,7 @@ static bool are_views_built(struct cluster_world *w, void *ctx)
 void wl_await_view_builds(struct wl_mix *mix)
 {
     if (!cluster_run_until(mix->load->w, are_views_built, mix->load, BUILD_TIMEOUT_NS))
-        cluster_fail(mix->load->w, "after healing a materialized view is not built");
+        cluster_fail(mix->load->w, "a materialized view was not built after healing");
 }
 
 /* Merges all members' rows of `table`, which is `view` or its base table, and formats them as rows

@@ -344,7 +344,7 @@ void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, 
         prepare_request(client, run);
         start(client, ctx);
         if (!cluster_run_until(run->w, cl_is_idle, run->load, 60 * CLUSTER_S))
-            cluster_fail(run->w, "%s: a final request does not end", run->workload->name);
+            cluster_fail(run->w, "%s: a final request did not finish", run->workload->name);
         if (!is_worth_retrying(client))
             break;
     }

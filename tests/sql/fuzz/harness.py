@@ -13,9 +13,9 @@ REFUSAL = re.compile("|".join([
     "allow_filtering",  # The plan needs a scan that the statement does not permit.
     "only by partition key",  # A scan of a transactional table inside a transaction.
     "several keys equal the number",  # A text key is compared with a number, and the plan expects one partition.
-    "SQLite does not tell a virtual table",  # It hides the collation of some comparisons.
+    "SQLite does not report to a virtual table",  # It hides the collation of some comparisons.
     "with a number in a row-value IN",  # SQLite would retest the term with the wrong affinity.
-    "run it again",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
+    "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
 ]))
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
 EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value")

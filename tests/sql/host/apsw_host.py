@@ -62,7 +62,7 @@ class Default(unittest.TestCase):
     def test_functions(self):
         for call in INNOCUOUS + DIRECT_ONLY[:-1]:
             self.rows("SELECT " + call)
-        with self.assertRaisesRegex(apsw.SQLError, "none of the options"):
+        with self.assertRaisesRegex(apsw.SQLError, "is not a valid option; expected secret_file="):
             self.rows("SELECT " + DIRECT_ONLY[-1])
 
     def test_modules(self):

@@ -40,7 +40,7 @@ def clear(address):
             db.execute("SELECT ringlet_cql('DROP KEYSPACE IF EXISTS counting')")
             return db
         except sqlite3.OperationalError as error:  # Cassandra can be slow on a busy machine
-            assert 'it may have taken effect' in str(error), error
+            assert 'may or may not have taken effect' in str(error), error
 
 
 clear(second)
@@ -85,14 +85,14 @@ assert rows(db, 'other') == [(1, None, 1)]
 # Unsupported operations on counters return an error.
 db.execute('BEGIN')
 db.execute("UPDATE counting.pages SET hits = hits + 1 WHERE page = 'home' AND day = 1")
-fails('not both', db, "INSERT INTO counting.names VALUES ('home', 'x')")
+fails('both counter and non-counter', db, "INSERT INTO counting.names VALUES ('home', 'x')")
 db.execute('ROLLBACK')
 assert rows(db)[0][1] == before + 11
-for words, sql in (('no ttl', "UPDATE counting.pages SET hits = 1, ttl = 5 WHERE page = 'home' AND day = 1"),
-                   ('keeps its key', "UPDATE counting.pages SET day = 2 WHERE page = 'home' AND day = 1"),
-                   ('give one', "INSERT INTO counting.pages(page, day) VALUES ('home', 2)"),
-                   ('not for counters', "INSERT OR IGNORE INTO counting.pages(page, day, hits) VALUES ('home', 2, 1)"),
-                   ('whole number', "UPDATE counting.pages SET hits = 'many' WHERE page = 'home' AND day = 1")):
+for words, sql in (('cannot set ttl', "UPDATE counting.pages SET hits = 1, ttl = 5 WHERE page = 'home' AND day = 1"),
+                   ('cannot change the key', "UPDATE counting.pages SET day = 2 WHERE page = 'home' AND day = 1"),
+                   ('at least one non-NULL counter', "INSERT INTO counting.pages(page, day) VALUES ('home', 2)"),
+                   ('not supported on counter tables', "INSERT OR IGNORE INTO counting.pages(page, day, hits) VALUES ('home', 2, 1)"),
+                   ('expected an integer', "UPDATE counting.pages SET hits = 'many' WHERE page = 'home' AND day = 1")):
     fails(words, db, sql)
 
 # Select rows by key, assign a constant, assign null, and delete.

@@ -113,6 +113,6 @@ assert '4' in connected(), connected()
 far.close()
 try:
     connect(f'127.0.0.1:{CQL}?dc=nowhere')
-    raise AssertionError('a data centre that is not there')
+    raise AssertionError('connected to a data centre that does not exist')
 except sqlite3.Error as error:
-    assert 'it has eu, us' in str(error), error
+    assert 'available: eu, us' in str(error), error

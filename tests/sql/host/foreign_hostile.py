@@ -75,7 +75,7 @@ def fails(what, words, port, options='timeout=300'):
         connect(port, options)
         raise AssertionError(f'{what}: it connected')
     except sqlite3.Error as error:
-        assert words in str(error) and f':{port}' in str(error), f'{what}: "{error}" does not say "{words}"'
+        assert words in str(error) and f':{port}' in str(error), f'{what}: "{error}" does not contain "{words}"'
     assert time.monotonic() - began < TIME_LIMIT, what
 
 
@@ -94,11 +94,11 @@ def greeted(then):
 old = bytes.fromhex('82 00 00 00 00000024 0000000a 001e') + b'Invalid protocol version: 5...'
 fails('protocol 2', 'too old', Server(lambda request, count: old).port)
 fails('protocol 3 wanted, 4 spoken', 'unsupported', Server(greeted(lambda stream: b'')).port, 'timeout=300&protocol=5')
-fails('silent', 'in time', Server(lambda request, count: b'').port)
-fails('silent after the greeting', 'in time', Server(greeted(lambda stream: b'')).port)
+fails('silent', 'timed out waiting for a response', Server(lambda request, count: b'').port)
+fails('silent after the greeting', 'timed out waiting for a response', Server(greeted(lambda stream: b'')).port)
 fails('closes', 'closed the connection', Server(lambda request, count: None).port)
-fails('HTTP', 'its port for CQL', Server(lambda request, count: b'HTTP/1.1 400 Bad Request\r\n\r\n').port)
-fails('an answer to nobody', 'in time', Server(greeted(lambda stream: frame(4, stream + 7, 8, bytes(4)))).port)
+fails('HTTP', "is the server's CQL port", Server(lambda request, count: b'HTTP/1.1 400 Bad Request\r\n\r\n').port)
+fails('an answer to nobody', 'timed out waiting for a response', Server(greeted(lambda stream: frame(4, stream + 7, 8, bytes(4)))).port)
 fails('a flood of them', '', Server(greeted(lambda stream: frame(4, stream + 7, 8, bytes(4)) * 300000)).port)
 fails('a result without rows', '', Server(greeted(lambda stream: frame(4, stream, 8, bytes.fromhex('00000001')))).port)
 fails('a type that is none', '', Server(greeted(lambda stream: frame(4, stream, 8, bytes.fromhex(
@@ -119,7 +119,7 @@ for _ in range(4):
     waiting.append(socket.socket())
     waiting[-1].setblocking(False)
     waiting[-1].connect_ex(full.getsockname())
-fails('takes no connections', 'in time', full.getsockname()[1])
+fails('takes no connections', 'timed out waiting for a response', full.getsockname()[1])
 # With several such servers and a working one, the client does not wait for each in sequence.
 silent = [Server(lambda request, count: b'').port for _ in range(6)]
 

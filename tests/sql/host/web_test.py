@@ -33,7 +33,7 @@ def start():
             return server
         except BROKEN:
             time.sleep(0.1)
-    raise AssertionError("gunicorn does not answer: " + open("gunicorn.log").read()[-2000:])
+    raise AssertionError("gunicorn is not responding: " + open("gunicorn.log").read()[-2000:])
 
 
 def get(year):
@@ -87,6 +87,6 @@ assert names(2028) == {"k%d" % i for i in range(400)}
 server = start()
 assert post(2029, "again") and names(2029) == {"again"}
 server.terminate()
-assert server.wait(60) == 0, "gunicorn does not end"
+assert server.wait(60) == 0, "gunicorn did not exit cleanly"
 assert names(2026) == {"n%d" % i for i in range(400)}
 print("gunicorn: %d workers, %d entries" % (len(set(workers)), 802))

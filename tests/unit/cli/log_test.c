@@ -51,8 +51,8 @@ START_TEST(repeated_messages_are_summarized)
     listen_to(repeat);
     ck_assert_uint_eq(count("WARN  peer "), 10);
     ck_assert_uint_eq(count("ERROR something else\n"), 1);
-    ck_assert_uint_eq(count("WARN  990 more lines within 60 s like: peer 999 does not answer\n"),
-                      1);
+    ck_assert_uint_eq(
+        count("WARN  suppressed 990 similar lines in 60 s: peer 999 does not answer\n"), 1);
 }
 END_TEST
 

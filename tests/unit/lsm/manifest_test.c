@@ -203,7 +203,7 @@ START_TEST(test_unknown_record_kinds)
     lsmi_manifest_close(&m);
     put_record(fs, LSM_RECORD_NEEDS);
     ck_fails(open_manifest(fs, &m, &err), BASE_E_VERSION, err);
-    ck_assert_msg(strstr(err.text, "MANIFEST-") && strstr(err.text, "it needs wishes; upgrade"),
+    ck_assert_msg(strstr(err.text, "MANIFEST-") && strstr(err.text, "requires wishes; upgrade"),
                   "%s", err.text);
     lsmi_manifest_close(&m);
     sim_fs_free(fs);

@@ -170,7 +170,7 @@ static void count_log_messages(struct base_log *log, enum base_log_level level, 
     struct said *said = BASE_CONTAINER(log, struct said, log);
     (void)level;
     said->full += strstr(text, "the disk is full") != NULL;
-    said->again += strstr(text, "space on the disk again") != NULL;
+    said->again += strstr(text, "disk space is available again") != NULL;
 }
 
 static struct lsm_stats get_stats(struct store_tables *w)

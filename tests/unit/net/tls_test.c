@@ -177,7 +177,7 @@ START_TEST(invalid_tls_files_are_rejected)
     http.tls = b.http.tls;
     http.tls.key = file(6, "a.key");
     ck_fails(net_http_server_open(peers_loop, &http, &server, &err), BASE_E_CONFIG, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "not the key of the certificate"));
+    ck_assert_ptr_nonnull(strstr(err.text, "does not match the certificate"));
     http.tls = b.http.tls;
     http.tls.ca = file(6, "a.key");
     ck_fails(net_http_server_open(peers_loop, &http, &server, &err), BASE_E_CONFIG, err);

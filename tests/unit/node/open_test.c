@@ -123,7 +123,7 @@ START_TEST(an_older_program_is_refused)
     unsetenv("RINGLET_TEST_VERSIONS");
     for (int i = 0; i < 2; i++) {
         FAILS(BASE_E_VERSION, open_with(fixture.dir, NULL, NULL, &node));
-        SAYS("in use by a later Ringlet");
+        SAYS("requires a newer Ringlet release");
         SAYS("nothing was changed");
     }
     speak(BASE_VERSION_GREATEST + 2);

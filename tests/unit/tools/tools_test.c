@@ -34,7 +34,7 @@ static void flush(void)
 }
 
 #define TEXT_HAS(part)                                                                             \
-    ck_assert_msg(strstr((char *)text.data, part), "no %s in %s", part, (char *)text.data)
+    ck_assert_msg(strstr((char *)text.data, part), "%s not found in %s", part, (char *)text.data)
 
 static int print(void *ctx, struct base_slice line)
 {
@@ -85,7 +85,7 @@ START_TEST(sstables_offline)
     TEXT_HAS(": ok, 2 partitions, 11 rows");
     FAILS(BASE_E_NOTFOUND, tool("verify", "/nonexistent", false));
     FAILS(BASE_E_NOTFOUND, tool("verify", "/tmp", false));
-    SAYS("/tmp holds no SSTables");
+    SAYS("/tmp contains no SSTables");
     FAILS(BASE_E_NOTFOUND, tool("mend", fixture.dir, false));
     fixture_open();
 }
@@ -126,7 +126,7 @@ START_TEST(verify_reports_corruption)
              fixture.dir);
     ck_assert_int_eq(system(command), 0);
     FAILS(BASE_E_CORRUPT, tool("verify", fixture.dir, true));
-    SAYS("1 of 1 SSTables are damaged");
+    SAYS("1 of 1 SSTables are corrupt");
     TEXT_HAS("\"ok\": false");
     snprintf(command, sizeof command, "rm %s/store/sst/*", fixture.dir);
     ck_assert_int_eq(system(command), 0);
@@ -295,10 +295,10 @@ START_TEST(corruption_does_not_hide_intact_data)
     const char *second = strstr(strstr((char *)text.data, "group offset=") + 5, "group offset=");
     FAILS(BASE_E_CORRUPT, inspect_flipped(path, atol(second + 13) + 40));
     ck_assert_int_eq(count_lines("\nrow "), 2);
-    TEXT_HAS("bytes that were synced hold no record");
+    TEXT_HAS("synced bytes contain no valid record");
     /* the salt, without which no record can be verified */
     FAILS(BASE_E_CORRUPT, inspect_flipped(path, 30));
-    TEXT_HAS("what=the header");
+    TEXT_HAS("what=corrupt header");
     path = file_like("store/MANIFEST*");
     FAILS(BASE_E_CORRUPT, inspect_flipped(path, 97));
     fixture_open();

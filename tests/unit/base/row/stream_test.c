@@ -276,7 +276,7 @@ static int64_t world_purgeable(void *ctx, struct base_slice pkey)
             return w->purgeable[p];
         }
     }
-    ck_abort_msg("asked for a partition that is not there");
+    ck_abort_msg("requested a partition that does not exist");
 }
 
 struct expected {

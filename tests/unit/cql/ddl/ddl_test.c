@@ -66,8 +66,9 @@ START_TEST(keyspaces_that_are_refused)
         {"replication = {'class': 'LocalStrategy'}", BASE_E_INVALID, "reserved for internal use"},
         {"replication = {'class': 'MyStrategy'}", BASE_E_CONFIG,
          "Unable to find replication strategy class 'MyStrategy'"},
-        {"replication = {'class': 'SimpleStrategy', 'class': 'x'}", BASE_E_SYNTAX, "given twice"},
-        {"replication = {'class': {'a': 1}}", BASE_E_SYNTAX, "may not hold a map"},
+        {"replication = {'class': 'SimpleStrategy', 'class': 'x'}", BASE_E_SYNTAX,
+         "duplicate option 'class'"},
+        {"replication = {'class': {'a': 1}}", BASE_E_SYNTAX, "nested maps are not allowed"},
         {"replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND durable_writes = "
          "maybe",
          BASE_E_SYNTAX, "Invalid boolean value maybe"},
@@ -385,9 +386,9 @@ START_TEST(options_that_are_refused)
         int code;
         const char *part;
     } bad[] = {
-        {"tombstone_gc = {'mode': 'soon'}", BASE_E_CONFIG, "give repair, timeout"},
+        {"tombstone_gc = {'mode': 'soon'}", BASE_E_CONFIG, "expected repair, timeout"},
         {"tombstone_gc = {'delay': '1'}", BASE_E_CONFIG, "Unknown tombstone_gc option delay"},
-        {"extensions = {'tombstone_gc': 'x'}", BASE_E_CONFIG, "give repair, timeout"},
+        {"extensions = {'tombstone_gc': 'x'}", BASE_E_CONFIG, "expected repair, timeout"},
         {"gc_grace_seconds = -1", BASE_E_CONFIG,
          "gc_grace_seconds must be greater than or equal to 0 (got -1)"},
         {"gc_grace_seconds = 'x'", BASE_E_SYNTAX, "Invalid integer value x for 'gc_grace_seconds'"},
@@ -424,7 +425,7 @@ START_TEST(options_that_are_refused)
         {"compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': "
          "'WEEKS'}",
          BASE_E_CONFIG,
-         "WEEKS is not valid for compaction_window_unit: give one of MINUTES HOURS DAYS"},
+         "WEEKS is not valid for compaction_window_unit: expected one of MINUTES HOURS DAYS"},
         {"compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4, X'}",
          BASE_E_CONFIG, "Scaling parameter X must be"},
         {"compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T1'}",
@@ -691,10 +692,11 @@ START_TEST(types_can_be_given_as_class_names)
             BASE_E_INVALID, "custom types are not supported");
     must("CREATE TYPE custom (a int)");
     refuses("CREATE TABLE x (a int PRIMARY KEY, b 'ListType(com.acme.Foo)')", BASE_E_INVALID,
-            "there is no class 'ListType(com.acme.Foo)'");
+            "unknown class 'ListType(com.acme.Foo)'");
     refuses("CREATE TABLE x (a int PRIMARY KEY, b 'UserType(lab,76,61:Int32Type)')", BASE_E_INVALID,
             "Unknown type lab.v");
-    refuses("CREATE TABLE x (a int PRIMARY KEY, b '((')", BASE_E_INVALID, "not well-formed");
+    refuses("CREATE TABLE x (a int PRIMARY KEY, b '((')", BASE_E_INVALID,
+            "Malformed type class name");
     refuses("CREATE TABLE x (a int PRIMARY KEY, b '')", BASE_E_INVALID, "custom types");
 }
 END_TEST

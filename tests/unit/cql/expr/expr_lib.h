@@ -193,7 +193,8 @@ static inline int code_of_text(void)
 {
     if (strstr(err.text, "' failed: ") || strstr(err.text, "Could not decode JSON"))
         return BASE_E_FUNCTION;
-    return strstr(err.text, "takes one column") || strstr(err.text, "is the name of a column")
+    return strstr(err.text, "requires one argument: a column") ||
+                   strstr(err.text, "expected a value, got column name")
                ? BASE_E_SYNTAX
                : BASE_E_INVALID;
 }

@@ -336,7 +336,7 @@ START_TEST(bound_bytes)
         ROW("timestamp", "\1", "Expected 8 or 0 byte long for date (1)"),
         ROW("date", "\1", "Expected 4 byte long for date (1)"),
         ROW("time", "\1", "Expected 8 byte long for time (1)"),
-        ROW("time", "\377\377\377\377\377\377\377\377", "not within a day"),
+        ROW("time", "\377\377\377\377\377\377\377\377", "outside the range of one day"),
         ROW("uuid", "\1", "UUID should be 16 or 0 bytes (1)"),
         ROW("timeuuid", "\1", "TimeUUID should be 16 or 0 bytes (1)"),
         ROW("timeuuid", "\0\0\0\0\0\0\x40\0\0\0\0\0\0\0\0\0", "Invalid version for TimeUUID type."),

@@ -304,8 +304,8 @@ START_TEST(times)
                        "disambiguate, example '(int) ?'"},
         {"dateof(tu)", "Unknown function 'dateof'"},
         {"to__date(ts)", "Unknown function 'to__date'"},
-        {"min_timeuuid((timestamp)-99999999999999999)", "cannot have the time"},
-        {"to_date((timestamp)9223372036854775807)", "beyond the dates"},
+        {"min_timeuuid((timestamp)-99999999999999999)", "out of range for type timeuuid"},
+        {"to_date((timestamp)9223372036854775807)", "out of range for type date"},
     };
     REFUSE_ALL(bad);
     /* only the timestamp overload accepts a string */
@@ -622,11 +622,11 @@ START_TEST(writetime_and_ttl)
     SELECT_ALL(rows);
     no_selector("writetime(a)", "Cannot use selection function writetime on PRIMARY KEY part a");
     no_selector("ttl(c)", "Cannot use selection function ttl on PRIMARY KEY part c");
-    no_selector("writetime(1)", "writetime takes one column");
-    no_selector("writetime(abs(i))", "writetime takes one column");
-    no_selector("writetime(i, i)", "writetime takes one column");
+    no_selector("writetime(1)", "writetime requires one argument: a column");
+    no_selector("writetime(abs(i))", "writetime requires one argument: a column");
+    no_selector("writetime(i, i)", "writetime requires one argument: a column");
     no_selector("writetime(nosuch)", "Undefined column name nosuch");
-    no_value("bigint", "writetime(i)", "is for the selection of a SELECT");
+    no_value("bigint", "writetime(i)", "can only be used in the selection clause of a SELECT");
     is_named("writetime(i)", "writetime(i)");
     is_named("TTL(m['x'])", "ttl(m['x'])");
 }

@@ -23,7 +23,7 @@ START_TEST(indexes)
            "(create-index t plain a named custom using sai)"},
           {"DROP INDEX k.i", "(drop-index k.i)"},
           {"DROP INDEX IF EXISTS i", "(drop-index conditional i)"});
-    fails("CREATE INDEX ON t (a, b)", BASE_E_INVALID, "several columns");
+    fails("CREATE INDEX ON t (a, b)", BASE_E_INVALID, "multi-column indexes");
     fails("CREATE INDEX ON t (first(a))", BASE_E_SYNTAX,
           "line 1:19 no viable alternative at input 'first'");
 }
@@ -149,8 +149,8 @@ START_TEST(unsupported_statements_are_parsed)
     fails("GRANT SELECT ON t", BASE_E_SYNTAX, "<EOF>");
     fails("CREATE MATERIALIZED VIEW v AS SELECT a FROM t", BASE_E_SYNTAX, "<EOF>");
     refuses("CREATE TRIGGER x ON t USING 'y'", BASE_E_INVALID,
-            "CREATE TRIGGER is not supported: a trigger is Java code");
-    refuses("SELECT * FROM t", BASE_E_INVALID, "SELECT changes no schema");
+            "CREATE TRIGGER is not supported: triggers require Java code");
+    refuses("SELECT * FROM t", BASE_E_INVALID, "SELECT is not a schema change");
 }
 END_TEST
 

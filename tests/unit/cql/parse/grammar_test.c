@@ -251,11 +251,12 @@ START_TEST(invalid_statements_are_rejected)
     fails("SELECT * FROM t LIMIT 'x'", BASE_E_SYNTAX, "line 1:22");
     fails("SELECT * FROM t LIMIT 1 PER PARTITION LIMIT 1", BASE_E_SYNTAX, "line 1:24");
     fails("SELECT {a: 1, 'b': 2} FROM t", BASE_E_SYNTAX,
-          "line 1:14 the name of a field was expected at ''b''");
-    fails("SELECT m[..] FROM t", BASE_E_SYNTAX, "a slice needs a bound");
-    fails("SELECT f(a AS int) FROM t", BASE_E_SYNTAX, "AS stands only in CAST");
-    fails("SELECT a.b.c(1) FROM t", BASE_E_SYNTAX, "'a.b.c' is no function's name");
-    fails("SELECT * FROM t WHERE expr(i, 'x')", BASE_E_INVALID, "custom indexes");
+          "line 1:14 expected a field name at ''b''");
+    fails("SELECT m[..] FROM t", BASE_E_SYNTAX, "a slice requires at least one bound");
+    fails("SELECT f(a AS int) FROM t", BASE_E_SYNTAX,
+          "AS in a function call is only allowed in CAST");
+    fails("SELECT a.b.c(1) FROM t", BASE_E_SYNTAX, "'a.b.c' is not a valid function name");
+    fails("SELECT * FROM t WHERE expr(i, 'x')", BASE_E_INVALID, "requires a custom index");
     fails("SELECT * FROM t WHERE f(i, 'x')", BASE_E_SYNTAX,
           "line 1:22 no viable alternative at input 'f'");
     fails("INSERT INTO t VALUES (1)", BASE_E_SYNTAX, "line 1:14");

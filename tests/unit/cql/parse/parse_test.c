@@ -159,16 +159,16 @@ START_TEST(errors_say_where_and_what_was_expected)
     syntax("CREATE TABLE x (a int", "line 1:21 no viable alternative at input '<EOF>'");
     syntax("USE \xc3\xa4", "line 1:4 ");
     syntax("ALTER TABLE t WITH comment = '\xc3\xa4\xc3\xb6' x", "line 1:34 ");
-    syntax("USE a b", "line 1:6 no viable alternative at input 'b': expected the end");
-    syntax("USE 'a", "line 1:4 a string that does not end");
-    syntax("USE \"a", "line 1:4 a quoted name that does not end");
-    syntax("USE \"\"", "line 1:4 an empty name");
-    syntax("USE a /* b", "line 1:6 a comment that does not end");
+    syntax("USE a b", "line 1:6 no viable alternative at input 'b': expected end of input");
+    syntax("USE 'a", "line 1:4 unterminated string");
+    syntax("USE \"a", "line 1:4 unterminated quoted name");
+    syntax("USE \"\"", "line 1:4 empty quoted name");
+    syntax("USE a /* b", "line 1:6 unterminated comment");
     syntax("USE a; USE b", "line 1:7 ");
     syntax("", "no viable alternative at input '<EOF>'");
     syntax("ALTER TABLE t WITH a = 1 AND a = 2", "Multiple definitions for property 'a'");
     syntax("CREATE TABLE t (a varchar(20) PRIMARY KEY)",
-           "line 1:18 CQL types have no length: write varchar");
+           "line 1:18 CQL types do not accept a length: use varchar");
     syntax("USE \xff", "UTF-8");
     struct cql_statement *s;
     ck_assert_int_eq(cql_parse(&arena, base_slice("USE a\0b", 7), &s, &err), BASE_E_SYNTAX);

@@ -80,7 +80,7 @@ static inline void refuses(const char *text, int code, const char *part)
 static inline const struct base_table *table(const char *name)
 {
     const struct base_table *t = base_schema_table(schema, S(keyspace), S(name));
-    ck_assert_msg(t != NULL, "no table %s", name);
+    ck_assert_msg(t != NULL, "table %s does not exist", name);
     return t;
 }
 

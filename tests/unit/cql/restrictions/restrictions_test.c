@@ -441,7 +441,7 @@ static struct base_slice key_of(const struct base_table *table, const int *row)
             ck_abort_msg("%s", err.text);
     }
     if (base_ckey_end(BASE_KEY_AT, &key) != BASE_OK)
-        ck_abort_msg("no room for a key");
+        ck_abort_msg("cannot allocate memory for a key");
     return base_buf_view(&key);
 }
 

@@ -51,7 +51,8 @@ static void check_mutations(const struct base_transaction *t)
     for (size_t i = 0; i < t->mutation_count; i++) {
         ck_assert(base_mutation_decode(&in, &m));
         ck_assert(base_mutation_check(&m));
-        ck_assert_msg(is_named(t, m.table_id, m.pkey), "a partition that was not named is written");
+        ck_assert_msg(is_named(t, m.table_id, m.pkey),
+                      "the transaction wrote to an undeclared partition");
     }
 }
 
@@ -420,7 +421,8 @@ START_TEST(limits)
     OK(cql_parse(&prepare_arena, base_buf_view(&all), &statement, &err));
     OK(cql_prepare(&prepare_arena, statement, &at, &prepared, &err));
     ck_assert_int_eq(one_page(0, 0, &state, &out, 1 << 20), BASE_E_INVALID);
-    ck_assert_ptr_nonnull(strstr(err.text, "a transaction is about 257 partitions: at most 256"));
+    ck_assert_ptr_nonnull(
+        strstr(err.text, "transaction accesses too many partitions: 257 (limit 256)"));
     base_buf_fini(&all);
     base_buf_fini(&state);
     base_buf_fini(&out);

@@ -274,9 +274,9 @@ START_TEST(invalid_frames_are_rejected)
     expect_bad(&modes[2], response, sizeof response, BASE_E_INVALID, "direction");
     expect_bad(&modes[2], flagged, sizeof flagged, BASE_E_INVALID, "no compression");
     expect_bad(&modes[3], bomb, sizeof bomb, BASE_E_LIMIT, "too big");
-    expect_bad(&modes[3], lies, sizeof lies, BASE_E_INVALID, "damaged");
-    expect_bad(&modes[3], cut, sizeof cut, BASE_E_INVALID, "cut off");
-    expect_bad(&modes[4], lies, sizeof lies, BASE_E_INVALID, "damaged");
+    expect_bad(&modes[3], lies, sizeof lies, BASE_E_INVALID, "is corrupt");
+    expect_bad(&modes[3], cut, sizeof cut, BASE_E_INVALID, "is truncated");
+    expect_bad(&modes[4], lies, sizeof lies, BASE_E_INVALID, "is corrupt");
 }
 END_TEST
 
@@ -351,14 +351,15 @@ START_TEST(invalid_segments_are_rejected)
     uint8_t bytes[64];
     const struct mode *mode = &modes[6];
     expect_bad(mode, bytes, make_segment(bytes, half, sizeof half, true), BASE_E_INVALID,
-               "ends inside");
-    expect_bad(mode, bytes, make_segment(bytes, half, 5, true), BASE_E_INVALID, "ends inside");
+               "ends in the middle of a message");
+    expect_bad(mode, bytes, make_segment(bytes, half, 5, true), BASE_E_INVALID,
+               "ends in the middle of a message");
     expect_bad(mode, bytes, make_segment(bytes, more, sizeof more, false), BASE_E_INVALID,
-               "followed by something else");
+               "Unexpected data after the end of a multi-segment message");
     expect_bad(mode, bytes, make_segment(bytes, big, sizeof big, false), BASE_E_LIMIT, "too big");
     size_t len = make_segment(bytes, half, sizeof half, false);
     expect_bad(mode, bytes, len + make_segment(bytes + len, whole, sizeof whole, true),
-               BASE_E_INVALID, "between the segments");
+               BASE_E_INVALID, "Unexpected self-contained segment");
     /* An empty segment is valid. */
     struct cql_wire_in in;
     struct cql_message m;

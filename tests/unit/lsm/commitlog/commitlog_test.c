@@ -466,7 +466,7 @@ START_TEST(test_unknown_record_kinds)
     static const struct {
         uint32_t kind;
         const char *refused;
-    } cases[] = {{LSM_RECORD_NEEDS - 1, NULL}, {LSM_RECORD_NEEDS, "it needs wishes; upgrade"}};
+    } cases[] = {{LSM_RECORD_NEEDS - 1, NULL}, {LSM_RECORD_NEEDS, "requires wishes; upgrade"}};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         struct base_err err;
         struct sim_fs *fs = fs_new(12);

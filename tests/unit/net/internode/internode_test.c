@@ -247,8 +247,8 @@ START_TEST(wrong_credentials)
     snprintf(a.secret, sizeof a.secret, "another secret, that is not theirs");
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.undelivered, 1, PEER_TIMEOUT_MS));
-    ck_assert_ptr_nonnull(strstr(a.logged, "the cluster secret is not this node's"));
-    ck_assert_ptr_nonnull(strstr(b.logged, "refused a request from 127."));
+    ck_assert_ptr_nonnull(strstr(a.logged, "the cluster secret does not match this node's"));
+    ck_assert_ptr_nonnull(strstr(b.logged, "rejected a request from 127."));
     a.secret[0] = 0;
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 2, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.undelivered, 2, PEER_TIMEOUT_MS));
@@ -264,7 +264,7 @@ START_TEST(another_cluster)
     peer_open(&b);
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.undelivered, 1, PEER_TIMEOUT_MS));
-    ck_assert_ptr_nonnull(strstr(a.logged, "this is a node of \\\"Other\\\""));
+    ck_assert_ptr_nonnull(strstr(a.logged, "this node belongs to \\\"Other\\\""));
     ck_assert_uint_eq(b.requests, 0);
 }
 END_TEST
@@ -282,7 +282,7 @@ START_TEST(empty_cluster_name_is_accepted)
     peer_open(&b);
     ck_assert_int_eq(peer_send(&b, a.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&b.undelivered, 1, PEER_TIMEOUT_MS));
-    ck_assert_ptr_nonnull(strstr(a.logged, "the cluster \"?[2J\""));
+    ck_assert_ptr_nonnull(strstr(a.logged, "belongs to cluster \"?[2J\""));
     ck_assert_ptr_null(strchr(b.logged, 0x1b));
 }
 END_TEST

@@ -118,7 +118,7 @@ START_TEST(standalone_has_no_peers)
     for (size_t i = 0; i < BASE_COUNT(refused); i++) {
         ck_assert(node_admin_changes_state(refused[i]));
         FAILS(BASE_E_CLOSED, admin0(refused[i]));
-        SAYS("this node is in no cluster");
+        SAYS("this node does not belong to a cluster");
     }
     ck_assert(!node_admin_changes_state("status"));
     ck_assert(!node_admin_changes_state("frobnicate"));
@@ -146,9 +146,9 @@ START_TEST(endpoints_take_keys_as_people_write_them)
     FAILS(BASE_E_INVALID, ADMIN("getendpoints", "lab", "pairs"));
     SAYS("usage: getendpoints KEYSPACE TABLE KEY");
     FAILS(BASE_E_NOTFOUND, ADMIN("getendpoints", "lab", "pear", "x"));
-    SAYS("there is no table lab.pear");
+    SAYS("table lab.pear does not exist");
     FAILS(BASE_E_NOTFOUND, ADMIN("status", "lob"));
-    SAYS("there is no keyspace lob");
+    SAYS("keyspace lob does not exist");
     FAILS(BASE_E_INVALID, ADMIN("status", "lab", "lab"));
     FAILS(BASE_E_INVALID, ADMIN("gossipinfo", "x"));
 }
@@ -187,7 +187,7 @@ START_TEST(status_layout)
             "        Süd\n"
             "\n");
     render("status", "{\"ownership\": \"unknown\", \"nodes\": []}");
-    TEXT_HAS("name a keyspace");
+    TEXT_HAS("specify a keyspace");
     ck_assert_int_ne(node_admin_render("status", BASE_SLICE_LIT("{}"), &text, &fixture.err), 0);
     ck_assert_int_ne(node_admin_render("status", BASE_SLICE_LIT("{\"nodes\": [1]}"), &text, NULL),
                      BASE_E_NOMEM);
@@ -261,7 +261,7 @@ START_TEST(other_layouts)
     TEXT_IS("127.0.0.3\n127.0.0.1:7001\n");
     render("statushandoff",
            "{\"running\": true, \"paused\": true, \"hints\": 2, \"hints_bytes\": 100}");
-    TEXT_IS("Hinted handoff is paused\n2 hints are kept (100 bytes)\n");
+    TEXT_IS("Hinted handoff is paused\n2 hints are pending (100 bytes)\n");
     render("truncatehints", "{\"hosts\": 1}");
     TEXT_IS("hints for 1 host are being removed\n");
     render("listpendinghints", "[{\"host_id\": \"h\", \"address\": \"127.0.0.2:7000\", \"rack\": "

@@ -102,7 +102,7 @@ START_TEST(logging_levels)
 {
     struct base_log log;
     FAILS(BASE_E_INVALID, admin("getlogginglevels", NULL, NULL));
-    SAYS("writes no log");
+    SAYS("this node has no log");
     base_log_init(&log, BASE_LOG_INFO, silent);
     fixture.node->log = &log;
     OK(admin("setlogginglevel", "lsm.compaction", "trace"));
@@ -122,9 +122,9 @@ START_TEST(mistakes_are_explained)
     FAILS(BASE_E_NOTFOUND, admin("flash", NULL, NULL));
     SAYS("flush");
     FAILS(BASE_E_NOTFOUND, admin("flush", "lob", NULL));
-    SAYS("there is no keyspace lob");
+    SAYS("keyspace lob does not exist");
     FAILS(BASE_E_NOTFOUND, admin("compact", "lab", "reading"));
-    SAYS("there is no table lab.reading");
+    SAYS("table lab.reading does not exist");
     FAILS(BASE_E_NOTFOUND, admin("tablestats", "lab.x", NULL));
     FAILS(BASE_E_INVALID, admin("info", "x", NULL));
     ck_assert_int_ne(node_admin_render("info", BASE_SLICE_LIT("{\"id\":"), &text, &fixture.err), 0);

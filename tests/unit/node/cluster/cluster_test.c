@@ -83,7 +83,7 @@ static void wait_for(int i, size_t alive)
 static void wait_for_epoch(int i, int like)
 {
     UNTIL(node_schema_epoch(members[i].node) == node_schema_epoch(members[like].node),
-          "node%d does not know the whole log", i + 1);
+          "node%d has an incomplete metadata log", i + 1);
 }
 
 static void run(int i, const char *text)

@@ -83,17 +83,17 @@ START_TEST(invalid_values_are_refused)
     memset(longer, 'x', sizeof longer - 1);
     longer[sizeof longer - 1] = 0;
     refused("cluster_name", longer, "longer than 127");
-    refused(longer, "1", "no option");
+    refused(longer, "1", "unknown option");
 }
 END_TEST
 
 START_TEST(unknown_names_get_the_nearest)
 {
-    refused("memtable_spase", "64MiB", "the nearest is memtable_space");
-    refused("commit_log_sync", "batch", "the nearest is commitlog_sync");
-    refused("memtable_heap_spcae", "64MiB", "the nearest is memtable_heap_space");
-    refused("zzz", "1", "no option \"zzz\"");
-    ck_assert_ptr_null(strstr(err.text, "nearest"));
+    refused("memtable_spase", "64MiB", "the closest match is memtable_space");
+    refused("commit_log_sync", "batch", "the closest match is commitlog_sync");
+    refused("memtable_heap_spcae", "64MiB", "the closest match is memtable_heap_space");
+    refused("zzz", "1", "unknown option \"zzz\"");
+    ck_assert_ptr_null(strstr(err.text, "closest match"));
 }
 END_TEST
 
@@ -202,7 +202,7 @@ START_TEST(yaml_groups)
     ck_assert_str_eq(settings.internode_certificate, "/etc/ringlet/node.pem");
     ck_assert_uint_eq(settings.hinted_handoff_enabled, 0);
     ck_assert_int_eq(load("num_tokens: [1, 2]\n"), BASE_E_CONFIG);
-    ck_assert_ptr_nonnull(strstr(err.text, "one plain value"));
+    ck_assert_ptr_nonnull(strstr(err.text, "requires a single plain value"));
     ck_assert_int_eq(load("server_encryption_options:\n  keystone: x\n"), BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "line 2"));
     ck_assert_int_eq(load("a: {b: {c: {d: {e: {f: 1}}}}}\n"), BASE_E_CONFIG);
@@ -289,7 +289,8 @@ START_TEST(missing_protections_are_refused)
         "concurrent_reads: &n 32\nconcurrent_writes: *n",
     };
     for (size_t i = 0; i < BASE_COUNT(refused_lines); i++)
-        ck_assert_msg(load(refused_lines[i]) == BASE_E_CONFIG && !strstr(err.text, "no option"),
+        ck_assert_msg(load(refused_lines[i]) == BASE_E_CONFIG &&
+                          !strstr(err.text, "unknown option"),
                       "%s", refused_lines[i]);
     for (size_t i = 0; i < BASE_COUNT(silent_lines); i++)
         ck_assert_msg(load(silent_lines[i]) == 0, "%s: %s", silent_lines[i], err.text);
@@ -310,7 +311,7 @@ START_TEST(accepted_protocols_is_a_list)
     ck_assert_uint_eq(settings.internode_protocols, NET_TLS_1_2 | NET_TLS_1_3);
     ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: []}"), BASE_E_CONFIG);
     refused("server_encryption_options.accepted_protocols", "TLSv1.2,TLSv1.1",
-            "\"TLSv1.1\" is none of");
+            "invalid value \"TLSv1.1\"; expected one of");
 }
 END_TEST
 

@@ -577,7 +577,7 @@ START_TEST(bad_handshakes_do_not_affect_others)
     ck_assert_int_eq(recv(fd, &greeting, sizeof greeting, MSG_WAITALL), sizeof greeting);
     ck_assert_int_eq((int)greeting.rc, BASE_E_VERSION);
     ck_assert_int_eq(recv(fd, text, greeting.text_len, MSG_WAITALL), greeting.text_len);
-    ck_assert_ptr_nonnull(strstr(text, "another version of the library"));
+    ck_assert_ptr_nonnull(strstr(text, "uses a different library version"));
     close(fd);
     for (int i = 0; i < 20; i++) /* these clients never send anything */
         silent[i] = connect_raw();

@@ -73,7 +73,7 @@ START_TEST(remote_owner_is_detected_by_heartbeat)
         }
     }
     ck_assert_int_eq(nodei_dirlock_acquire(dir, true, &fd, &err), BASE_E_CONFIG);
-    ck_assert_ptr_nonnull(strstr(err.text, "process 77 of another machine"));
+    ck_assert_ptr_nonnull(strstr(err.text, "process 77 on another machine"));
     kill(child, SIGKILL);
     waitpid(child, NULL, 0);
     /* the heartbeat has stopped */

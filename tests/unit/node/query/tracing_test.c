@@ -131,7 +131,7 @@ START_TEST(events_are_in_order)
         ck_assert_int_ge(atoi(events + strlen(text)), last);
         last = atoi(events + strlen(text));
     }
-    ck_assert_ptr_nonnull(strstr(events, "More events are not kept"));
+    ck_assert_ptr_nonnull(strstr(events, "Further events were not recorded"));
 }
 END_TEST
 

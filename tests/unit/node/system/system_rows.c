@@ -92,7 +92,7 @@ const char *system_rows(struct node *node, struct repl *repl, const char *keyspa
     struct base_buf pkey;
     const struct base_table *table =
         base_schema_table(nodei_system_schema(), base_slice_str(keyspace), base_slice_str(name));
-    ck_assert_msg(table, "there is no table %s.%s", keyspace, name);
+    ck_assert_msg(table, "table %s.%s does not exist", keyspace, name);
     base_buf_init(&text, 64 << 20);
     base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
     if (key)

@@ -192,7 +192,7 @@ START_TEST(the_only_seed_is_replaced)
     start_range(3, 4);
     cluster_run(&lw.w, 30 * CLUSTER_S);
     if (_i) {
-        log_expect_refused(3, "name a live member in --seeds");
+        log_expect_refused(3, "specify a live member in --seeds");
         ck_assert_uint_eq(log_epoch(3), 0);
     } else {
         ck_assert_int_eq(find_member(1, 3)->state, RING_MEMBER_NORMAL);

@@ -397,7 +397,7 @@ START_TEST(a_dead_member_is_removed)
     ck_assert(has_rows(4));
     put_rows(1);
     log_start(3); /* it restarts and learns of its removal */
-    log_expect_refused(3, "taken out of the cluster");
+    log_expect_refused(3, "this node was removed from the cluster");
     base_buf_fini(&bytes);
     log_world_end();
 }
@@ -412,14 +412,15 @@ START_TEST(names_and_directories_that_do_not_fit)
     log_run_until_all_serve(5 * CLUSTER_S);
     lw.w.nodes[2].cluster_name = "elsewhere";
     log_start(2);
-    log_expect_refused(2, "is of cluster \"simulated\", this node is configured for \"elsewhere\"");
+    log_expect_refused(
+        2, "belongs to cluster \"simulated\", but this node is configured for \"elsewhere\"");
     lw.w.nodes[3].host_id = lw.w.nodes[0].host_id;
     log_start(3);
     log_expect_refused(3, "this data directory is a copy");
     cluster_node_kill(&lw.w.nodes[1], false);
     lw.w.nodes[1].cluster_name = "elsewhere";
     log_start(1);
-    log_expect_refused(1, "this directory belongs to cluster \"simulated\"");
+    log_expect_refused(1, "this data directory belongs to cluster \"simulated\"");
     log_world_end();
 }
 END_TEST

@@ -152,7 +152,7 @@ static void start_refused_again(void)
     for (size_t i = 0; i < lw.w.node_count; i++)
         if (repl_stage(lw.w.nodes[i].repl) == REPL_REFUSED) {
             if (!strstr(repl_stage_text(lw.w.nodes[i].repl), "start this node again") &&
-                !strstr(repl_stage_text(lw.w.nodes[i].repl), "seems dead"))
+                !strstr(repl_stage_text(lw.w.nodes[i].repl), "the members consider it down"))
                 cluster_fail(&lw.w, "node %zu is refused: %s", i,
                              repl_stage_text(lw.w.nodes[i].repl));
             cluster_node_kill(&lw.w.nodes[i], false);
@@ -172,9 +172,9 @@ static void check_changes(void)
             if (log_has_keyspace(i, c->name) != there)
                 cluster_fail(&lw.w, "%s is at node 0 or at node %zu, not at both", c->name, i);
         if (!c->done)
-            cluster_fail(&lw.w, "%s has no answer", c->name);
+            cluster_fail(&lw.w, "%s received no response", c->name);
         if (rc == BASE_OK && !there)
-            cluster_fail(&lw.w, "%s was acknowledged and is not there", c->name);
+            cluster_fail(&lw.w, "%s was acknowledged but is missing", c->name);
         if (rc != BASE_OK && rc != BASE_E_UNKNOWN && there)
             cluster_fail(&lw.w, "%s of node %zu of %zu was refused (%s: %s) and is there", c->name,
                          c->node, lw.w.node_count, base_err_words(rc), c->change.outcome.err.text);

@@ -91,7 +91,7 @@ START_TEST(a_minority_changes_nothing_and_says_so)
     ck_assert_uint_eq(c->change.outcome.required, 2);
     ck_assert_uint_eq(c->change.outcome.alive, 1);
     ck_assert_ptr_nonnull(strstr(c->change.outcome.err.text,
-                                 "2 of the metadata log's 3 voters, and these do not answer"));
+                                 "(2 of 3) of the metadata log's voters; not responding"));
     ck_assert_ptr_nonnull(strstr(c->change.outcome.err.text, lw.w.nodes[1].address));
     log_start(1);
     cluster_run(&lw.w, 5 * CLUSTER_S);

@@ -200,7 +200,7 @@ static void quorum_recovery(struct run *r)
         }
     }
     if (!has_new_group(r))
-        cluster_fail(&lw.w, "no new group is formed (lost: %zu)", r->lost_count);
+        cluster_fail(&lw.w, "quorum recovery failed (lost: %zu)", r->lost_count);
 }
 
 static void check_changes(const struct run *r, size_t node)
@@ -296,7 +296,7 @@ static void run(uint64_t seed)
             break;
         c->creates = false;
         if (tries > 20)
-            cluster_fail(&lw.w, "the new group takes no change: %s", c->change.outcome.err.text);
+            cluster_fail(&lw.w, "the new group rejected a change: %s", c->change.outcome.err.text);
         cluster_run(&lw.w, CLUSTER_S);
     }
     cluster_run(&lw.w, 20 * CLUSTER_S);

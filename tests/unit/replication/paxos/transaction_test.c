@@ -147,7 +147,8 @@ static void end(struct job *j, uint64_t seed)
 static int run(struct job *j, size_t node, uint64_t seed)
 {
     begin(j, node);
-    ck_assert_msg(cluster_run_until(&w, is_done, j, 60 * CLUSTER_S), "it does not end");
+    ck_assert_msg(cluster_run_until(&w, is_done, j, 60 * CLUSTER_S),
+                  "the operation did not finish");
     end(j, seed);
     return j->transaction.outcome.rc;
 }

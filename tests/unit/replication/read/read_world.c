@@ -104,7 +104,7 @@ static int port_send(struct repl_transport *t, struct base_slice address, struct
     (void)lane;
     outside(w, true);
     struct rw_node *node = node_at(w, address);
-    ck_assert_msg(node != from, "a node sends to itself");
+    ck_assert_msg(node != from, "a node sent a message to itself");
     post(w, event_of(node->refuses ? RW_UNDELIVERED : RW_REQUEST, from, node, message), MESSAGE_NS);
     outside(w, false);
     return BASE_OK;
@@ -364,7 +364,7 @@ bool rw_step(struct rw_world *w)
 void rw_run(struct rw_world *w, const bool *stop)
 {
     for (unsigned steps = 0; !(stop && *stop) && rw_step(w); steps++)
-        ck_assert_msg(steps < 1000000, "it does not end");
+        ck_assert_msg(steps < 1000000, "the simulation did not finish");
 }
 
 /* Setup and teardown. */

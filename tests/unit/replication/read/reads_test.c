@@ -556,7 +556,7 @@ START_TEST(a_coordinator_that_is_behind_tries_again)
         repl_read_start(world.nodes[0].repl, &read);
         while (repl_get_stats(world.nodes[0].repl)->stale_epochs == 0)
             ck_assert(rw_step(&world));
-        ck_assert_msg(!done, "round %u: it does not wait", round);
+        ck_assert_msg(!done, "round %u: the read did not wait", round);
         if (round < 2)
             rw_truncate(&world, 0, 2);
         else if (round < 4)

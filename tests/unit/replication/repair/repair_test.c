@@ -56,7 +56,7 @@ static struct repl_repair repair(size_t node, bool primary)
                                  .ctx = &one}};
     cluster_node_sync_clock(&w.nodes[node]);
     repl_repair_start(w.nodes[node].repl, &one.repair);
-    ck_assert_msg(cluster_run_until(&w, is_over, &one, 600 * CLUSTER_S), "a repair does not end");
+    ck_assert_msg(cluster_run_until(&w, is_over, &one, 600 * CLUSTER_S), "a repair did not finish");
     return one.repair;
 }
 

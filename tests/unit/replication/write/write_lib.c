@@ -183,7 +183,7 @@ static bool all_know(struct cluster_world *world, void *ctx)
 void wt_settle(void)
 {
     ck_assert_msg(cluster_run_until(&w, all_know, NULL, 120 * CLUSTER_S),
-                  "liveness is not known within two minutes");
+                  "liveness is still unknown after two minutes");
 }
 
 /* Writes. */
@@ -299,7 +299,8 @@ static bool is_done(struct cluster_world *world, void *ctx)
 
 int wt_finish(struct wt_write *t)
 {
-    ck_assert_msg(cluster_run_until(&w, is_done, t, 60 * CLUSTER_S), "a write is not answered");
+    ck_assert_msg(cluster_run_until(&w, is_done, t, 60 * CLUSTER_S),
+                  "a write received no response");
     /* Poisons the buffer, which must not be read after completion. */
     memset(t->mutations.data, 0xee, t->mutations.cap);
     wt_outcome = t->write.outcome;

@@ -121,7 +121,7 @@ START_TEST(a_long_traced_statement)
     memset(body + len, ' ', 66000);
     snprintf(body + len + 66000, sizeof body - (size_t)len - 66000, "lab.readings\"}");
     FAILS(BASE_E_LIMIT, post(body));
-    SAYS("at most 65536 bytes");
+    SAYS("limited to 65536 bytes over HTTP");
 }
 END_TEST
 

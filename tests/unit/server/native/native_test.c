@@ -140,15 +140,15 @@ START_TEST(out_of_order)
     client_call(&c, CQL_OPCODE_STARTUP, base_buf_view(&body));
     client_expect_error(&c, CQL_ERROR_PROTOCOL, "CQL version 2.0.0 is not supported");
     client_call(&c, CQL_OPCODE_STARTUP, base_slice("\0\5\0", 3));
-    client_expect_error(&c, CQL_ERROR_PROTOCOL, "cut off");
+    client_expect_error(&c, CQL_ERROR_PROTOCOL, "Truncated or malformed STARTUP");
     client_startup(&c, "zip");
     client_expect_error(&c, CQL_ERROR_PROTOCOL, "compression algorithm: zip");
     client_startup(&c, NULL);
     ck_assert_int_eq(c.message.opcode, CQL_OPCODE_READY);
     client_startup(&c, NULL);
-    client_expect_error(&c, CQL_ERROR_PROTOCOL, "initialized already");
+    client_expect_error(&c, CQL_ERROR_PROTOCOL, "already initialized");
     client_call(&c, CQL_OPCODE_AUTH_RESPONSE, base_slice("\xff\xff\xff\xff", 4));
-    client_expect_error(&c, CQL_ERROR_PROTOCOL, "nobody asked");
+    client_expect_error(&c, CQL_ERROR_PROTOCOL, "no authentication response is expected");
     client_call(&c, (enum cql_opcode)0x55, S(""));
     client_expect_error(&c, CQL_ERROR_PROTOCOL, "Unknown opcode");
     client_query(&c, "SELECT key FROM system.local"); /* the connection still works */
