@@ -151,8 +151,7 @@ static void start_refused_again(void)
 {
     for (size_t i = 0; i < lw.w.node_count; i++)
         if (repl_stage(lw.w.nodes[i].repl) == REPL_REFUSED) {
-            if (!strstr(repl_stage_text(lw.w.nodes[i].repl), "start this node again") &&
-                !strstr(repl_stage_text(lw.w.nodes[i].repl), "the members consider it down"))
+            if (!strstr(repl_stage_text(lw.w.nodes[i].repl), "the members consider it down"))
                 cluster_fail(&lw.w, "node %zu is refused: %s", i,
                              repl_stage_text(lw.w.nodes[i].repl));
             cluster_node_kill(&lw.w.nodes[i], false);
