@@ -105,7 +105,7 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
             return base_err_set(
                 err, BASE_E_INVALID,
                 "--dc must be NAME:COUNT,NAME:COUNT… (such as dc1:2,dc2:1), not \"%s\"", dcs);
-        if (count + cluster->node_count >= CLI_CLUSTER_NODES_MAX)
+        if (count >= CLI_CLUSTER_NODES_MAX - cluster->node_count)
             return base_err_set(err, BASE_E_LIMIT, "--dc %s: too many nodes (limit %d)", dcs,
                                 CLI_CLUSTER_NODES_MAX - 1);
         for (unsigned rack = 1; rack <= count; rack++)
