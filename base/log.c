@@ -1,6 +1,6 @@
 /* Per-logger levels and message formatting.
  *
- * `asked` holds the explicitly set levels, and `levels` the effective ones. A logger without
+ * `explicit_levels` holds the explicitly set levels, and `levels` the effective ones. A logger without
  * a level inherits its parent's (BASE_LOG_PARTS). Threads that set levels concurrently
  * each recompute `levels`, and repeat that until they see no further change. */
 #include "base/log.h"
@@ -50,14 +50,14 @@ static void part_name(size_t part, char name[32])
 
 static void set_level(struct base_log *log, size_t part, signed char level)
 {
-    atomic_store(&log->asked[part], level);
+    atomic_store(&log->explicit_levels[part], level);
     unsigned seen = atomic_fetch_add(&log->changes, 1) + 1;
     for (;;) {
         for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
             size_t from = i;
-            while (from && atomic_load(&log->asked[from]) == INHERITED)
+            while (from && atomic_load(&log->explicit_levels[from]) == INHERITED)
                 from = parents[from];
-            atomic_store(&log->levels[i], atomic_load(&log->asked[from]));
+            atomic_store(&log->levels[i], atomic_load(&log->explicit_levels[from]));
         }
         unsigned now = atomic_load(&log->changes);
         if (now == seen)
@@ -72,7 +72,7 @@ void base_log_init(struct base_log *log, enum base_log_level level,
     log->write = write;
     atomic_init(&log->changes, 0);
     for (size_t i = 0; i < BASE_LOG_PART_COUNT; i++) {
-        atomic_init(&log->asked[i], INHERITED);
+        atomic_init(&log->explicit_levels[i], INHERITED);
         atomic_init(&log->levels[i], OFF);
     }
     set_level(log, 0, (signed char)level);
@@ -153,10 +153,11 @@ int base_log_set_all(struct base_log *log, const char *text, struct base_err *er
 
 const char *base_log_explicit_level(const struct base_log *log, size_t part, char name[32])
 {
-    signed char asked = atomic_load(&((struct base_log *)(uintptr_t)log)->asked[part]);
+    signed char explicit_levels =
+        atomic_load(&((struct base_log *)(uintptr_t)log)->explicit_levels[part]);
     part_name(part, name);
     for (size_t i = 0; i < BASE_COUNT(levels); i++)
-        if (levels[i].level == asked)
+        if (levels[i].level == explicit_levels)
             return levels[i].name;
     return NULL;
 }

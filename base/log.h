@@ -70,7 +70,8 @@ struct base_log {
     /* Receives one line, truncated to 1,000 bytes. Must be thread-safe. */
     void (*write)(struct base_log *log, enum base_log_level level, const char *text);
     _Atomic signed char levels[BASE_LOG_PART_COUNT]; /* effective levels; -1 means off */
-    _Atomic signed char asked[BASE_LOG_PART_COUNT];  /* explicit levels; the rest are inherited */
+    _Atomic signed char
+        explicit_levels[BASE_LOG_PART_COUNT]; /* explicit levels; the rest are inherited */
     _Atomic unsigned changes;
 };
 

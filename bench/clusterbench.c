@@ -48,9 +48,9 @@ static const char *only = "";
 static uint16_t port = 17900;
 static pid_t node_pids[NODES], raw_pids[NODES];
 
-_Noreturn static void fail(const char *what, const struct base_err *err)
+_Noreturn static void fail(const char *spec, const struct base_err *err)
 {
-    fprintf(stderr, "clusterbench: %s: %s\n", what,
+    fprintf(stderr, "clusterbench: %s: %s\n", spec,
             base_err_text(err)[0] ? base_err_text(err) : strerror(errno));
     for (int i = 0; i < NODES; i++) {
         if (node_pids[i] > 0)
@@ -83,8 +83,8 @@ static struct base_write one(const struct base_buf *mutation, int consistency)
 static int write_one(struct node_session *session, const struct base_table *table,
                      const struct base_buf *mutation, int consistency, struct base_err *err)
 {
-    const struct base_write what = one(mutation, consistency);
-    return node_write(session, table, &what, NULL, err);
+    const struct base_write spec = one(mutation, consistency);
+    return node_write(session, table, &spec, NULL, err);
 }
 
 /* CPU time. */
@@ -256,7 +256,7 @@ static void start_one(struct slot *slot)
     if (make_mutation(&slot->mutation, load.table_id, n, node_timestamp(load.node)) != BASE_OK)
         fail("mutation", NULL);
     slot->write =
-        (struct node_async_write){.what = one(&slot->mutation, BASE_CL_QUORUM), .done = on_written};
+        (struct node_async_write){.spec = one(&slot->mutation, BASE_CL_QUORUM), .done = on_written};
     slot->started_ns = now_ns();
     if (node_write_start(load.node, &slot->write, &err) != BASE_OK)
         fail("write", &err);
@@ -296,7 +296,7 @@ static void run_cluster(uint64_t first)
         if (make_mutation(&slot->mutation, load.table_id, first + i, node_timestamp(load.node)) !=
             BASE_OK)
             fail("mutation", NULL);
-        slot->write = (struct node_async_write){.what = one(&slot->mutation, BASE_CL_QUORUM),
+        slot->write = (struct node_async_write){.spec = one(&slot->mutation, BASE_CL_QUORUM),
                                                 .done = on_written};
         slot->started_ns = now_ns();
         if (node_write_start(load.node, &slot->write, &err) != BASE_OK)
@@ -422,7 +422,7 @@ static void run_raw(uint64_t first)
     uint64_t start = now_ns();
     for (size_t k = 0; k < n; k++) {
         struct base_err err = {0};
-        char answer;
+        char response_body;
         if (make_mutation(&mutation, raw.table_id, first + k, node_wall_us()) != BASE_OK)
             fail("mutation", NULL);
         uint64_t at = now_ns();
@@ -437,7 +437,7 @@ static void run_raw(uint64_t first)
                       &err) != BASE_OK)
             fail("raw write", &err);
         for (int i = 1; i < NODES; i++)
-            if (!read_all(fds[i], &answer, 1))
+            if (!read_all(fds[i], &response_body, 1))
                 fail("raw response", NULL);
         latencies[latency_count++] = now_ns() - at;
     }
@@ -513,7 +513,7 @@ static void run_http(void)
         fail("HTTP", &err);
     http.call = (struct net_http_call){
         .method = "GET", .url = url, .timeout_ms = 5000, .body_size_max = 4096, .done = http_done};
-    base_buf_init(&http.call.answer, 4096);
+    base_buf_init(&http.call.response_body, 4096);
     http.left = n + 1;
     double cpu = cpu_us(node_pids);
     uint64_t start = now_ns();
@@ -524,7 +524,7 @@ static void run_http(void)
     report("2 x HTTP", n / 2, now_ns() - start, cpu_us(node_pids) - cpu);
     net_http_client_free(http.client);
     net_loop_free(http.loop);
-    base_buf_fini(&http.call.answer);
+    base_buf_fini(&http.call.response_body);
 }
 
 /* Reads. */
@@ -665,9 +665,9 @@ static void parse_arguments(int argc, char **argv)
     }
 }
 
-static bool wanted(const char *what)
+static bool wanted(const char *spec)
 {
-    return !only[0] || strstr(only, what) != NULL;
+    return !only[0] || strstr(only, spec) != NULL;
 }
 
 int main(int argc, char **argv)

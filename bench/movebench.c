@@ -89,7 +89,7 @@ static struct ring_state *progress(struct ring_state *state)
 {
     const struct ring_moves *moves = &state->moves[0];
     struct ring_span *spans = malloc(moves->count * sizeof *spans);
-    struct ring_change c = {.kind = RING_CHANGE_SETTLED, .spans = spans};
+    struct ring_change c = {.kind = RING_CHANGE_FINALIZED, .spans = spans};
     int who = -1;
     for (size_t i = 0; i < moves->count && who < 0; i++)
         if (moves->moves[i].lacking.count)
@@ -105,7 +105,7 @@ static struct ring_state *progress(struct ring_state *state)
         moved += share(move->after, move->upto) *
                  (1 + (compares ? DIGEST_SHARE * (move->from.count / 2) : 0));
     }
-    c.kind = who >= 0 ? RING_CHANGE_READY : RING_CHANGE_SETTLED;
+    c.kind = who >= 0 ? RING_CHANGE_READY : RING_CHANGE_FINALIZED;
     c.host_id = state->members[who >= 0 ? who : moves->moves[0].to.members[0]].host_id;
     state = apply(state, &c);
     free(spans);

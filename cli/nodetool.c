@@ -136,7 +136,7 @@ static void set_error_from_response(const struct call *call, struct base_err *er
 {
     struct base_buf text;
     base_buf_init(&text, BASE_ERR_TEXT_SIZE);
-    if (base_json_get_string(base_buf_view(&call->http.answer), "error", &text) == BASE_OK)
+    if (base_json_get_string(base_buf_view(&call->http.response_body), "error", &text) == BASE_OK)
         base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
     else
         base_err_set(err, BASE_E_INVALID, "%s: HTTP status %u", call->http.url, call->http.status);
@@ -177,7 +177,7 @@ int cli_nodetool_fetch(const struct cli_options *options, const char *name, int 
     bool post = node_admin_changes_state(name);
     base_buf_init(&url, 65536);
     struct call call = {.name = name};
-    base_buf_init(&call.http.answer, RESPONSE_SIZE_MAX);
+    base_buf_init(&call.http.response_body, RESPONSE_SIZE_MAX);
     int rc = make_url(options, name, argc, argv, &url);
     if (rc != BASE_OK)
         base_err_set(err, rc, "the arguments are too long");
@@ -199,7 +199,7 @@ int cli_nodetool_fetch(const struct cli_options *options, const char *name, int 
         set_error_from_response(&call, err);
         rc = BASE_E_INVALID;
     }
-    *json = call.http.answer;
+    *json = call.http.response_body;
     base_buf_fini(&url);
     return rc;
 }

@@ -125,7 +125,7 @@ static void admin_ready(struct cql_admin *admin)
     cqli_exec_finish(exec);
 }
 
-static enum cql_answer admin_start(struct cql_exec *exec)
+static enum cql_progress admin_start(struct cql_exec *exec)
 {
     struct cql_admin *admin = base_arena_zalloc(exec->arena, sizeof *admin);
     if (!admin) {
@@ -154,7 +154,7 @@ static int check_values(struct cql_exec *exec)
     return BASE_OK;
 }
 
-enum cql_answer cql_exec_start(struct cql_exec *exec)
+enum cql_progress cql_exec_start(struct cql_exec *exec)
 {
     exec->rc = check_values(exec);
     if (exec->rc != BASE_OK)
@@ -174,8 +174,8 @@ enum cql_answer cql_exec_start(struct cql_exec *exec)
     }
 }
 
-enum cql_answer cql_exec_start_batch(struct cql_exec *exec, enum cql_batch_kind kind,
-                                     const struct cql_batch_item *items, size_t count)
+enum cql_progress cql_exec_start_batch(struct cql_exec *exec, enum cql_batch_kind kind,
+                                       const struct cql_batch_item *items, size_t count)
 {
     return cqli_batch_start(exec, kind, items, count);
 }

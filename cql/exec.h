@@ -60,7 +60,7 @@ void cql_result_fini(struct cql_result *result);
 
 /* Starts executing exec->prepared. Returns DONE if exec->rc and exec->result are already set, or
  * PENDING if exec->done will be called later, exactly once. */
-enum cql_answer cql_exec_start(struct cql_exec *exec);
+enum cql_progress cql_exec_start(struct cql_exec *exec);
 /* Cancels a PENDING execution. Returns true if its reads were closed and `done` will not be called.
  * Returns false if an operation in flight, such as a write, needs the execution's memory until its
  * `ready` callback. In that case `done` is still called. */
@@ -69,8 +69,8 @@ bool cql_exec_cancel(struct cql_exec *exec);
 /* Starts executing the statements of a native protocol BATCH request and returns as
  * cql_exec_start() does. exec->prepared must be NULL. The size limits in struct cql_limits apply,
  * which correspond to Cassandra's batch_size_warn_threshold and batch_size_fail_threshold. */
-enum cql_answer cql_exec_start_batch(struct cql_exec *exec, enum cql_batch_kind kind,
-                                     const struct cql_batch_item *items, size_t count);
+enum cql_progress cql_exec_start_batch(struct cql_exec *exec, enum cql_batch_kind kind,
+                                       const struct cql_batch_item *items, size_t count);
 
 /* Executes a DESCRIBE statement and stores its rows in `out`, which the caller has initialized. The
  * rows are those of Cassandra 5: (keyspace_name, type, name, create_statement), without the last

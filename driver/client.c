@@ -161,18 +161,18 @@ int driver_write(struct driver_connection *c, struct base_err *err)
 static int read_once(struct driver_connection *c, struct base_err *err)
 {
     size_t left = c->received.len - c->read_at;
-    size_t room =
+    size_t required_size =
         c->wanted > left && c->wanted - left > RECEIVE_SIZE ? c->wanted - left : RECEIVE_SIZE;
     if (left == 0) {
         c->received.len = c->read_at = 0;
-    } else if (c->received.cap - c->received.len < room && c->read_at >= left) {
+    } else if (c->received.cap - c->received.len < required_size && c->read_at >= left) {
         memmove(c->received.data, c->received.data + c->read_at, left);
         c->received.len = left;
         c->read_at = 0;
     }
-    int rc = base_buf_reserve(&c->received, room);
+    int rc = base_buf_reserve(&c->received, required_size);
     if (rc != BASE_OK)
-        return base_err_set(err, rc, "cannot allocate %zu bytes for a response", room);
+        return base_err_set(err, rc, "cannot allocate %zu bytes for a response", required_size);
     uint8_t *place = c->received.data + c->received.len;
     size_t size = c->received.cap - c->received.len;
     ssize_t n;

@@ -152,19 +152,19 @@ static void restrict_to_dc(struct driver_replication *replication, struct base_s
     replication->dc_count = at < replication->dc_count;
 }
 
-int driver_cluster_learn(struct driver_cluster *cluster, size_t asked,
+int driver_cluster_learn(struct driver_cluster *cluster, size_t contacted,
                          struct driver_metadata *metadata, struct base_err *err)
 {
     const struct driver_ring *ring = &metadata->ring;
     uint16_t near = 0, *host_of = malloc((ring->node_count + 1) * sizeof *host_of);
-    uint16_t port = cluster->hosts[asked].port;
+    uint16_t port = cluster->hosts[contacted].port;
     int rc = host_of ? find_local_dc(cluster, ring, &near, err)
                      : base_err_set(err, BASE_E_NOMEM,
                                     "cannot allocate memory for the list of cluster nodes");
     for (size_t i = 0; rc == BASE_OK && i < ring->node_count; i++) {
         const struct driver_ring_node *node = &ring->nodes[i];
         uint16_t its_port = node->port ? node->port : port;
-        size_t host = i ? driver_cluster_find(cluster, node->host, its_port) : asked;
+        size_t host = i ? driver_cluster_find(cluster, node->host, its_port) : contacted;
         if (host == DRIVER_NO_HOST) {
             host = cluster->host_count;
             rc = driver_cluster_add(cluster, node->host, its_port, err);
@@ -231,7 +231,7 @@ static size_t next_replica(const struct driver_cluster *cluster, const struct dr
     size_t count = driver_ring_replicas(&metadata->ring, replication, route->token, replicas,
                                         BASE_COUNT(replicas));
     for (size_t i = 0; i < count; i++) {
-        size_t at = cluster->host_of[replicas[(cluster->turn + i) % count]];
+        size_t at = cluster->host_of[replicas[(cluster->round_robin + i) % count]];
         const struct driver_host *host = &cluster->hosts[at];
         if (host->is_up && host->is_near && !driver_cluster_is_tried(route, at))
             return at;
@@ -273,7 +273,7 @@ static size_t next_round_robin(const struct driver_cluster *cluster,
                                const struct driver_route *route, bool near)
 {
     for (size_t i = 0; i < cluster->host_count; i++) {
-        size_t at = (cluster->turn + i) % cluster->host_count;
+        size_t at = (cluster->round_robin + i) % cluster->host_count;
         const struct driver_host *host = &cluster->hosts[at];
         if (!host->is_up || driver_cluster_is_tried(route, at))
             continue;
@@ -288,7 +288,7 @@ size_t driver_cluster_next(struct driver_cluster *cluster, struct driver_route *
 {
     if (route->tried_count == DRIVER_TRIES_MAX)
         return DRIVER_NO_HOST;
-    cluster->turn += route->tried_count == 0;
+    cluster->round_robin += route->tried_count == 0;
     size_t host = route->has_first && cluster->hosts[route->first].is_up &&
                           !driver_cluster_is_tried(route, route->first)
                       ? route->first
@@ -307,7 +307,7 @@ size_t driver_cluster_down(const struct driver_cluster *cluster, const struct dr
 {
     size_t count = 0;
     for (size_t i = 0; i < cluster->host_count && count < max; i++) {
-        size_t at = (cluster->turn + i) % cluster->host_count;
+        size_t at = (cluster->round_robin + i) % cluster->host_count;
         const struct driver_host *host = &cluster->hosts[at];
         if (is_eligible(cluster, host) &&
             (!cluster->metadata || host->is_near || !route->is_local) &&

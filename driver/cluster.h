@@ -57,7 +57,7 @@ struct driver_cluster {
     size_t host_count, host_cap;
     struct driver_metadata *metadata; /* NULL until first loaded */
     uint16_t *host_of;                /* host index for each of metadata->ring.nodes */
-    uint32_t turn;
+    uint32_t round_robin;
 };
 
 void driver_cluster_init(struct driver_cluster *cluster);
@@ -66,10 +66,10 @@ void driver_cluster_fini(struct driver_cluster *cluster);
  * failure. */
 BASE_MUST int driver_cluster_add(struct driver_cluster *cluster, const char *name, uint16_t port,
                                  struct base_err *err);
-/* Installs the metadata reported by the host with index `asked`, which is metadata->ring.nodes[0].
+/* Installs the metadata reported by the host with index `contacted`, which is metadata->ring.nodes[0].
  * Takes ownership of `metadata`, even on failure. Returns NOMEM, LIMIT, or CONFIG if no node is in
  * the configured data center. */
-BASE_MUST int driver_cluster_learn(struct driver_cluster *cluster, size_t asked,
+BASE_MUST int driver_cluster_learn(struct driver_cluster *cluster, size_t contacted,
                                    struct driver_metadata *metadata, struct base_err *err);
 
 /* The query plan of one request: its routing information and the hosts already tried. */

@@ -45,7 +45,7 @@ static void queue_request(struct driver_control *control, enum request request, 
         return;
     }
     control->awaited |= 1u << request;
-    control->asked_ms = now_ms;
+    control->requested_ms = now_ms;
 }
 
 static void request_metadata(struct driver_control *control, uint64_t now_ms)
@@ -200,12 +200,12 @@ void driver_control_next(struct driver_control *control, uint64_t now_ms, struct
         return;
     uint64_t quiet = control->has_events ? DRIVER_CONTROL_QUIET_MS : REFRESH_DELAY_MS;
     if (rc == BASE_E_BUSY && control->awaited &&
-        now_ms - control->asked_ms > DRIVER_CONTROL_ANSWER_MS)
+        now_ms - control->requested_ms > DRIVER_CONTROL_RESPONSE_MS)
         rc = base_err_set(err, BASE_E_TIMEOUT, "timed out waiting for a response from %s:%u",
                           cql->config.host, cql->config.port);
     if (rc == BASE_E_BUSY && control->again_ms && now_ms >= control->again_ms && !control->metadata)
         request_metadata(control, now_ms);
-    if (rc == BASE_E_BUSY && !control->awaited && now_ms - control->asked_ms > quiet)
+    if (rc == BASE_E_BUSY && !control->awaited && now_ms - control->requested_ms > quiet)
         queue_request(control, VERSION, texts[VERSION], now_ms);
     if (rc == BASE_E_BUSY && cql->out.bytes.len)
         rc = driver_write(cql, err);

@@ -9,14 +9,14 @@
 
 enum {
     DRIVER_CONTROL_QUIET_MS = 30000, /* heartbeat interval, as in the Cassandra drivers */
-    DRIVER_CONTROL_ANSWER_MS = 5000
+    DRIVER_CONTROL_RESPONSE_MS = 5000
 };
 
 struct driver_control {
     struct driver_connection *cql; /* NULL if not connected */
     size_t host;                   /* host index in the cluster */
     unsigned awaited;              /* bit mask of the outstanding requests */
-    uint64_t asked_ms;             /* time of the last request */
+    uint64_t requested_ms;         /* time of the last request */
     uint64_t again_ms;             /* time of the next metadata refresh; 0 if none is scheduled */
     bool has_events;
     uint8_t schema_version[16];

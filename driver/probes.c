@@ -63,7 +63,7 @@ static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
     char byte;
     if (!events)
         return UNDECIDED;
-    if (probe->is_asked) {
+    if (probe->is_pending) {
         ssize_t n = recv(probe->fd, &byte, 1, 0);
         return n == 1 ? 0 : n == 0 ? ECONNRESET : errno;
     }
@@ -71,7 +71,7 @@ static int advance_probe(struct driver_probe *probe, short events, bool is_tls)
         return errno;
     if (failed || is_tls)
         return failed;
-    probe->is_asked = true;
+    probe->is_pending = true;
     return send(probe->fd, options, sizeof options, MSG_NOSIGNAL) == sizeof options ? UNDECIDED
                                                                                     : EPIPE;
 }
@@ -82,7 +82,7 @@ bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_
     struct pollfd fds[DRIVER_PROBES_MAX];
     for (size_t i = 0; i < probes->count; i++)
         fds[i] = (struct pollfd){.fd = probes->items[i].fd,
-                                 .events = probes->items[i].is_asked ? POLLIN : POLLOUT};
+                                 .events = probes->items[i].is_pending ? POLLIN : POLLOUT};
     if (!probes->count || poll(fds, probes->count, wait_ms) < 0)
         return false;
     for (size_t i = 0; i < probes->count; i++) {

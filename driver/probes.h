@@ -12,7 +12,7 @@ struct driver_probes {
     struct driver_probe {
         int fd;
         uint16_t host; /* the caller's host index */
-        bool is_asked;
+        bool is_pending;
         uint64_t until_ms;
     } items[DRIVER_PROBES_MAX];
     size_t count;

@@ -80,10 +80,10 @@ size_t driver_ring_replicas(const struct driver_ring *ring,
 bool driver_address_print(struct base_slice bytes, char out[64]);
 
 /* Builds the ring from the results of SELECT * on system.local and on system.peers_v2 or
- * system.peers. The results must outlive the ring. `asked` is the host name of the node that
+ * system.peers. The results must outlive the ring. `contacted` is the host name of the node that
  * returned them. */
 BASE_MUST int driver_ring_take(struct driver_ring *ring, struct base_arena *arena,
-                               const char *asked, const struct cql_result_info *local,
+                               const char *contacted, const struct cql_result_info *local,
                                const struct cql_result_info *peers, bool is_v2,
                                struct base_err *err);
 /* Queries the system tables over `cql` and builds the ring in `arena`. Blocks until done. */

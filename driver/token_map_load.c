@@ -32,9 +32,9 @@ static uint16_t port_of(struct base_slice bytes)
 }
 
 /* Fills `node` from a system table row. If its client address is a wildcard, uses its internode
- * address instead. For the queried node, falls back to `asked`, the name used to reach it. */
+ * address instead. For the queried node, falls back to `contacted`, the name used to reach it. */
 static void take_node(const struct cql_result_info *result, const struct cql_value *cells,
-                      const char *address, const char *port, const char *asked,
+                      const char *address, const char *port, const char *contacted,
                       struct driver_ring_node *node)
 {
     struct base_slice id = cell(result, cells, "host_id");
@@ -45,11 +45,11 @@ static void take_node(const struct cql_result_info *result, const struct cql_val
     if (!driver_address_print(cell(result, cells, address), node->host))
         node->host[0] = 0;
     if (node->host[0] && net_address_is_wildcard(node->host) &&
-        !driver_address_print(cell(result, cells, asked ? "broadcast_address" : "peer"),
+        !driver_address_print(cell(result, cells, contacted ? "broadcast_address" : "peer"),
                               node->host))
         node->host[0] = 0;
-    if (!node->host[0] && asked)
-        snprintf(node->host, sizeof node->host, "%s", asked);
+    if (!node->host[0] && contacted)
+        snprintf(node->host, sizeof node->host, "%s", contacted);
     if (id.len == sizeof node->host_id.b)
         memcpy(node->host_id.b, id.data, id.len);
 }
@@ -57,12 +57,13 @@ static void take_node(const struct cql_result_info *result, const struct cql_val
 /* Appends a node to the ring for each row of `result`. Skips rows without an address. */
 static int take_rows(struct driver_ring *ring, struct base_arena *arena,
                      const struct cql_result_info *result, const char *address, const char *port,
-                     const char *asked, struct base_err *err)
+                     const char *contacted, struct base_err *err)
 {
-    size_t room = ring->node_count + result->row_count;
-    if (room > DRIVER_RING_NODES_MAX)
-        return base_err_set(err, BASE_E_LIMIT, "the cluster has too many nodes (%zu)", room);
-    struct driver_ring_node *nodes = base_arena_alloc(arena, (room + 1) * sizeof *nodes);
+    size_t required_size = ring->node_count + result->row_count;
+    if (required_size > DRIVER_RING_NODES_MAX)
+        return base_err_set(err, BASE_E_LIMIT, "the cluster has too many nodes (%zu)",
+                            required_size);
+    struct driver_ring_node *nodes = base_arena_alloc(arena, (required_size + 1) * sizeof *nodes);
     struct cql_value *cells = base_arena_alloc(arena, (result->column_count + 1) * sizeof *cells);
     struct base_reader rows = base_reader(result->rows);
     if (!nodes || !cells)
@@ -71,9 +72,9 @@ static int take_rows(struct driver_ring *ring, struct base_arena *arena,
     if (ring->node_count)
         memcpy(nodes, ring->nodes, ring->node_count * sizeof *nodes);
     ring->nodes = nodes;
-    while (ring->node_count < room && cql_next_row(&rows, cells, result->column_count)) {
+    while (ring->node_count < required_size && cql_next_row(&rows, cells, result->column_count)) {
         struct driver_ring_node *node = &ring->nodes[ring->node_count];
-        take_node(result, cells, address, port, asked, node);
+        take_node(result, cells, address, port, contacted, node);
         ring->node_count += node->host[0] != 0;
     }
     return BASE_OK;
@@ -91,15 +92,15 @@ static bool is_murmur(const struct cql_result_info *local, struct base_arena *ar
            memcmp(its.data + its.len - murmur.len, murmur.data, murmur.len) == 0;
 }
 
-int driver_ring_take(struct driver_ring *ring, struct base_arena *arena, const char *asked,
+int driver_ring_take(struct driver_ring *ring, struct base_arena *arena, const char *contacted,
                      const struct cql_result_info *local, const struct cql_result_info *peers,
                      bool is_v2, struct base_err *err)
 {
     memset(ring, 0, sizeof *ring);
     if (local->row_count != 1)
-        return base_err_set(err, BASE_E_INVALID, "%s: system.local has %u rows, expected 1", asked,
-                            local->row_count);
-    int rc = take_rows(ring, arena, local, "rpc_address", "rpc_port", asked, err);
+        return base_err_set(err, BASE_E_INVALID, "%s: system.local has %u rows, expected 1",
+                            contacted, local->row_count);
+    int rc = take_rows(ring, arena, local, "rpc_address", "rpc_port", contacted, err);
     if (rc == BASE_OK)
         rc = take_rows(ring, arena, peers, is_v2 ? "native_address" : "rpc_address", "native_port",
                        NULL, err);

@@ -111,7 +111,7 @@ static int schedule_cleanup(struct lsm_table *table, struct base_err *err)
     lsm_table_get_stats(table, &stats);
     pthread_mutex_lock(&table->lock);
     table->clean_after_flush = stats.memtable_rows > 0;
-    table->compact.job.asked += stats.memtable_rows == 0;
+    table->compact.job.requested += stats.memtable_rows == 0;
     pthread_mutex_unlock(&table->lock);
     if (stats.memtable_rows > 0)
         return lsmi_table_switch(table, NULL, err);

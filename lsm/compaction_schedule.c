@@ -357,8 +357,8 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     c->desc = lsmi_desc_acquire(table);
     c->owned = lsmi_owned_acquire(table); /* must follow the version; see cleanup.c */
     pthread_mutex_lock(&table->lock);
-    if (!c->major && c->job.asked > c->job.done)
-        c->major = c->job.asked;
+    if (!c->major && c->job.requested > c->job.done)
+        c->major = c->job.requested;
     pthread_mutex_unlock(&table->lock);
     struct lsm_sstable *corrupt = find_salvage(c->view);
     rc = corrupt ? open_salvage(table, corrupt, err) : pick(table, err);
@@ -584,9 +584,9 @@ void lsmi_compact_poke(struct lsm_table *table)
 {
     struct lsmi_table_job *job = &table->compact.job;
     pthread_mutex_lock(&table->lock);
-    bool asked = job->asked > job->done || table->fences_unsaved;
+    bool requested = job->requested > job->done || table->fences_unsaved;
     pthread_mutex_unlock(&table->lock);
-    if (asked || is_compaction_due(table))
+    if (requested || is_compaction_due(table))
         lsmi_table_job_poke(job);
 }
 
@@ -602,7 +602,7 @@ int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct l
     int rc = BASE_OK;
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
         pthread_mutex_lock(&tables[i]->lock);
-        tables[i]->compact.job.asked++;
+        tables[i]->compact.job.requested++;
         pthread_mutex_unlock(&tables[i]->lock);
         lsmi_compact_poke(tables[i]);
         rc = lsmi_table_job_wait(&tables[i]->compact.job, wait, err);

@@ -64,7 +64,7 @@ static int switch_once(struct lsm_table *table, bool renew, bool *switched, bool
             if (!empty) {
                 table->memtable->log_upto = lsmi_store_position(store);
                 atomic_fetch_add(&store->flushing_bytes, lsmi_memtable_size(table->memtable));
-                table->flush.job.asked++;
+                table->flush.job.requested++;
                 *switched = true;
                 post = lsmi_table_job_request(&table->flush.job);
             }
@@ -501,7 +501,7 @@ static int flush_commit(struct lsm_table *table, struct base_err *err)
     if (rc == BASE_OK) {
         flush_reset(table);
         pthread_mutex_lock(&table->lock);
-        table->compact.job.asked += table->clean_after_flush;
+        table->compact.job.requested += table->clean_after_flush;
         table->clean_after_flush = false;
         pthread_mutex_unlock(&table->lock);
         lsmi_compact_poke(table);

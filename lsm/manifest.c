@@ -666,7 +666,7 @@ void lsmi_manifest_head(struct base_slice bytes, uint64_t number, struct lsm_rec
                                      .number = number,
                                      .salt = salt,
                                      .seed = base_checksum_seeded(&number, sizeof number, salt),
-                                     .is_damaged = !found};
+                                     .is_corrupt = !found};
 }
 
 static int load(struct lsmi_manifest *m, const char *path, struct base_slice bytes,

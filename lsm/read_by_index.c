@@ -95,7 +95,7 @@ make_term_config(struct lsm_table *table, const struct lsmi_version *view,
         .index = index,
         .term = term,
         .cmd = cmd,
-        .damaged = handle_corrupt_component,
+        .on_corrupt = handle_corrupt_component,
         .ctx = table,
     };
 }

@@ -655,7 +655,7 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
     }
     lsmi_version_release(view);
     pthread_mutex_lock(&table->lock);
-    stats->memtable_switches = table->flush.job.asked;
+    stats->memtable_switches = table->flush.job.requested;
     stats->fence_count = table->salvaged.count + table->pending.count;
     stats->compactions_pending = table->compact.job.posted;
     pthread_mutex_unlock(&table->lock);

@@ -99,11 +99,11 @@ struct lsmi_table_job {
     uint64_t started_ns;             /* monotonic time at which the current item started */
     uint64_t retry_ns, retry_due_ns; /* retry_ns is 0 unless the last attempt failed */
     /* Protected by table->lock: */
-    bool posted, again;   /* again: requested while already posted */
-    bool failing;         /* waiting for a retry */
-    bool stopped;         /* an input is corrupt */
-    uint64_t asked, done; /* counts of memtable flushes or of major compactions */
-    double fraction;      /* progress of the current item */
+    bool posted, again;       /* again: requested while already posted */
+    bool failing;             /* waiting for a retry */
+    bool stopped;             /* an input is corrupt */
+    uint64_t requested, done; /* counts of memtable flushes or of major compactions */
+    double fraction;          /* progress of the current item */
     uint64_t failures;
     struct base_err err; /* the last failure */
 };

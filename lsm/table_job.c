@@ -162,7 +162,7 @@ int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_wait *wait,
     struct base_executor *executor = table->store->options.executor;
     const char *name = job->base.name;
     pthread_mutex_lock(&table->lock);
-    uint64_t target = job->asked, from = job->done, failures = job->failures;
+    uint64_t target = job->requested, from = job->done, failures = job->failures;
     pthread_mutex_unlock(&table->lock);
     for (;;) {
         struct base_err failed = {0};

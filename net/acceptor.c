@@ -7,7 +7,7 @@
 
 #include "net/net_private.h"
 
-enum { ACCEPTS_PER_TURN = 64 };
+enum { ACCEPTS_PER_ITERATION = 64 };
 #define ACCEPT_PAUSE_NS UINT64_C(100000000)
 
 static void pause_accepting(struct neti_acceptor *acceptor)
@@ -48,7 +48,7 @@ static void on_readable(struct net_watch *watch, int events)
 {
     struct neti_acceptor *acceptor = BASE_CONTAINER(watch, struct neti_acceptor, watch);
     (void)events;
-    for (int i = 0; i < ACCEPTS_PER_TURN && acceptor->loop; i++)
+    for (int i = 0; i < ACCEPTS_PER_ITERATION && acceptor->loop; i++)
         if (!neti_acceptor_accept(acceptor))
             return;
 }

@@ -100,8 +100,8 @@ static size_t on_body(char *data, size_t one, size_t len, void *ctx)
 {
     (void)one;
     struct net_http_exchange *x = ctx;
-    if (x->call->answer.len + len > x->call->body_size_max ||
-        base_buf_put(&x->call->answer, data, len) != BASE_OK) {
+    if (x->call->response_body.len + len > x->call->body_size_max ||
+        base_buf_put(&x->call->response_body, data, len) != BASE_OK) {
         x->too_large = true;
         return 0;
     }
@@ -323,7 +323,7 @@ int net_http_client_start(struct net_http_client *client, struct net_http_call *
     call->rc = 0;
     call->status = 0;
     call->exchange = x;
-    base_buf_reset(&call->answer);
+    base_buf_reset(&call->response_body);
     x->next = client->exchanges;
     x->prev = &client->exchanges;
     if (x->next)
@@ -398,7 +398,7 @@ int net_http_fetch(struct net_http_call *call, struct base_err *err)
         rc = base_err_set(err, fetch.call.rc, "%s", fetch.call.error.text);
     call->rc = rc;
     call->status = fetch.call.status;
-    call->answer = fetch.call.answer;
+    call->response_body = fetch.call.response_body;
 out:
     net_http_client_free(client);
     net_loop_free(fetch.loop);

@@ -116,7 +116,7 @@ bool neti_connections_drain(struct neti_connections *all)
         for (struct neti_connection *c = all->lists[kind].first, *next; c; c = next) {
             char byte;
             next = c->next;
-            if (!c->asks && now - c->since_ns >= DRAIN_GRACE_NS &&
+            if (!c->request_started && now - c->since_ns >= DRAIN_GRACE_NS &&
                 recv(c->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) <= 0)
                 end(all, c);
         }
@@ -144,17 +144,17 @@ void neti_connection_end(struct neti_connections *all, struct neti_connection *c
 void neti_connection_record_bytes(struct neti_connections *all, struct neti_connection *c,
                                   size_t bytes)
 {
-    c->heard += bytes;
-    if (!c->listed || c->heard < ACTIVITY_BYTES_MIN)
+    c->received_bytes += bytes;
+    if (!c->listed || c->received_bytes < ACTIVITY_BYTES_MIN)
         return; /* a trickle of data does not count as activity */
-    c->heard = 0;
+    c->received_bytes = 0;
     unlist(all, c);
     list_last(all, c);
 }
 
 void neti_connection_busy(struct neti_connections *all, struct neti_connection *c, bool busy)
 {
-    c->heard = 0;
+    c->received_bytes = 0;
     unlist(all, c);
     if (!busy)
         list_last(all, c);

@@ -48,7 +48,7 @@ struct net_http_request {
     const char *method;
     const char *path;
     struct base_buf body;
-    bool body_too_large, overloaded, limit_asked;
+    bool body_too_large, overloaded, limit_queried;
     size_t counted;      /* this request's share of the server's bodies_bytes */
     const char *refused; /* reason for rejection, or NULL; the body is discarded if set */
     bool dispatched;
@@ -256,7 +256,7 @@ static enum MHD_Result begin_request(struct net_http_server *server,
     request->refused = refuse_reason(request);
     struct neti_connection *own = own_connection(connection);
     if (own)
-        own->asks = true;
+        own->request_started = true;
     *state = request;
     return MHD_YES;
 }
@@ -286,10 +286,10 @@ static void take_body(struct net_http_request *request, const char *data, size_t
     int rc = base_buf_put(&request->body, data, len);
     request->body_too_large = rc == BASE_E_LIMIT;
     request->overloaded = rc == BASE_E_NOMEM;
-    if (rc == BASE_OK && config->body_limit && !request->limit_asked &&
+    if (rc == BASE_OK && config->body_limit && !request->limit_queried &&
         request->body.len > NET_HTTP_PROBE_SIZE) {
         size_t limit = config->body_limit(config->ctx, request, base_buf_view(&request->body));
-        request->limit_asked = true;
+        request->limit_queried = true;
         request->body_too_large = request->body.len > limit;
         request->body.len_max = limit < config->body_size_max ? limit : config->body_size_max;
     }
@@ -357,7 +357,7 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     if (!request)
         return;
     if (own)
-        own->asks = false;
+        own->request_started = false;
     if (own && request->dispatched)
         neti_connection_busy(&server->connections, own, false);
     if (request->response)

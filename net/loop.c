@@ -20,7 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { EVENTS_PER_TURN = 64, HOOK_ROUNDS_MAX = 4 };
+enum { EVENTS_PER_ITERATION = 64, HOOK_ROUNDS_MAX = 4 };
 #define ACCEPT_ERROR_SHOWN_NS UINT64_C(10000000000)
 
 struct net_loop {
@@ -31,7 +31,7 @@ struct net_loop {
     TAILQ_HEAD(hook_queue, net_hook) hooks;
     pthread_mutex_t lock; /* protects the task list */
     struct net_task *tasks, **tasks_end;
-    struct epoll_event events[EVENTS_PER_TURN];
+    struct epoll_event events[EVENTS_PER_ITERATION];
     int event_count, event_at;
     bool coarse; /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
     uint64_t now_ns;
@@ -212,14 +212,14 @@ static int wait_for_events(struct net_loop *loop)
     if (!loop->coarse) {
         struct timespec ts = {.tv_sec = (time_t)(wait_ns / 1000000000u),
                               .tv_nsec = (long)(wait_ns % 1000000000u)};
-        int n = epoll_pwait2(loop->epoll_fd, loop->events, EVENTS_PER_TURN, for_ever ? NULL : &ts,
-                             NULL);
+        int n = epoll_pwait2(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
+                             for_ever ? NULL : &ts, NULL);
         if (n >= 0 || (errno != ENOSYS && errno != EPERM))
             return n;
         loop->coarse = true;
     }
     uint64_t ms = (wait_ns + 999999) / 1000000;
-    return epoll_wait(loop->epoll_fd, loop->events, EVENTS_PER_TURN,
+    return epoll_wait(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
                       for_ever        ? -1
                       : ms > 86400000 ? 86400000
                                       : (int)ms);

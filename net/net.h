@@ -214,7 +214,7 @@ struct net_http_call {
      * (unusable TLS file), TIMEOUT, IO, LIMIT or NOMEM. */
     int rc;
     unsigned status;
-    struct base_buf answer; /* response body; the caller initializes and frees it */
+    struct base_buf response_body; /* response body; the caller initializes and frees it */
     struct base_err error;
     struct net_http_exchange *exchange; /* non-NULL while in flight */
 };

@@ -50,9 +50,9 @@ struct neti_connection {
     struct neti_connection *prev, *next;
     int fd, kind; /* enum net_http_kind */
     bool listed, ended;
-    bool asks;         /* a request has started to arrive */
-    uint64_t since_ns; /* time of the last activity: connect, body data or end of a request */
-    size_t heard;      /* body bytes received since then */
+    bool request_started;  /* a request has started to arrive */
+    uint64_t since_ns;     /* time of the last activity: connect, body data or end of a request */
+    size_t received_bytes; /* body bytes received since then */
 };
 struct neti_connection_list {
     struct neti_connection *first, *last;

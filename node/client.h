@@ -207,7 +207,7 @@ BASE_MUST int node_txn_begin(struct node_session *session, struct base_err *err)
  * per partition; inside a transaction it evaluates the condition against what the session sees, and
  * buffers the write. */
 BASE_MUST int node_write(struct node_session *session, const struct base_table *table,
-                         const struct base_write *what, struct base_buf *current,
+                         const struct base_write *spec, struct base_buf *current,
                          struct base_err *err);
 /* Writes one mutation, which inserts one row or only the static row, unless that row exists. The
  * session's transaction must be open. Returns CONDITION, having written nothing, if the row exists.
@@ -217,7 +217,7 @@ BASE_MUST int node_write(struct node_session *session, const struct base_table *
  * session has inserted it meanwhile, that returns CONFLICT if nothing was written, or CONDITION if
  * a cluster has already stored some of the rows. */
 BASE_MUST int node_insert_if_absent(struct node_session *session, const struct base_table *table,
-                                    const struct base_write *what, enum node_insert_scope scope,
+                                    const struct base_write *spec, enum node_insert_scope scope,
                                     struct base_err *err);
 /* Starts an asynchronous write (see struct node_async_write). Returns INVALID if the node is not in
  * a cluster. write->done is called only if the result is OK. */

@@ -47,12 +47,12 @@ static int restart_and_look_up(struct node_session *session, const struct base_t
 }
 
 static int restart_and_write(struct node_session *session, const struct base_table *table,
-                             const struct base_write *what, bool durable, struct base_buf *current,
+                             const struct base_write *spec, bool durable, struct base_buf *current,
                              struct base_err *err)
 {
     int rc = restart_client(session->node, err);
     return rc == BASE_OK
-               ? session->node->backend->write(session, table, what, durable, current, err)
+               ? session->node->backend->write(session, table, spec, durable, current, err)
                : rc;
 }
 

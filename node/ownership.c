@@ -381,7 +381,7 @@ static int attach_as_writer(struct node *node, const struct nodei_daemon *daemon
     const uint64_t defer_until = base_clock_mono(node->clock).ns + DAEMON_PRIORITY_NS;
     unsigned poll_us = OWNER_POLL_US, changes = 0;
     long holder = 0;
-    bool asked = false;
+    bool requested = false;
     for (;;) {
         /* Without this, a busy process would retake the lock before the daemon that requested
          * it. */
@@ -395,11 +395,11 @@ static int attach_as_writer(struct node *node, const struct nodei_daemon *daemon
         if (rc != BASE_E_BUSY)
             return rc;
         struct base_err why = {0};
-        rc = !daemon ? nodei_attach(node, &why)
-             : asked ? BASE_E_UNAVAILABLE
-                     : nodei_ipc_request_takeover(node, &why);
-        asked = daemon && rc == BASE_OK;
-        if (asked)
+        rc = !daemon     ? nodei_attach(node, &why)
+             : requested ? BASE_E_UNAVAILABLE
+                         : nodei_ipc_request_takeover(node, &why);
+        requested = daemon && rc == BASE_OK;
+        if (requested)
             continue;
         if (rc == BASE_OK)
             return rc;

@@ -266,7 +266,7 @@ void repl_write_start(struct repl *repl, struct repl_write *write)
     repli_event_begin(repl);
     if (repli_is_counter_write(repl, write))
         repli_counter_start(repl, write);
-    else if (write->what.condition.len)
+    else if (write->spec.condition.len)
         repli_lwt_start(repl, write);
     else
         repli_write_start_plain(repl, write);

@@ -22,7 +22,7 @@ static const uint8_t parts_of[KINDS] = {
     [RING_CHANGE_ADDRESS] = PLACE,
     [RING_CHANGE_REPLACE] = PLACE | OTHER,
     [RING_CHANGE_READY] = SPANS,
-    [RING_CHANGE_SETTLED] = SPANS,
+    [RING_CHANGE_FINALIZED] = SPANS,
     [RING_CHANGE_REPAIRED] = REPAIR,
     [RING_CHANGE_VOTER] = OTHER,
     [RING_CHANGE_RECOVER] = LOST,
@@ -306,7 +306,7 @@ static int may_join(const struct ring_state *state, const struct ring_change *c,
     if (rc != BASE_OK)
         return rc;
     if (other >= 0 && state->members[other].state != RING_MEMBER_NORMAL &&
-        !state->members[other].left_out)
+        !state->members[other].excluded)
         return base_err_set(
             err, BASE_E_INVALID,
             "cannot replace a member that is %s; remove it, then join as a new node",
@@ -382,7 +382,7 @@ static int may_exclude(const struct ring_state *state, const struct ring_change 
         rc = check_not_last_member(state, member, err);
     if (rc != BASE_OK)
         return rc;
-    if (state->members[member].left_out)
+    if (state->members[member].excluded)
         return base_err_set(err, BASE_E_EXISTS, "the member is already excluded from repair");
     if (state->members[member].state != RING_MEMBER_NORMAL)
         return base_err_set(err, BASE_E_INVALID,
@@ -429,7 +429,7 @@ static int may_apply(const struct ring_state *state, const struct ring_change *c
     case RING_CHANGE_ADDRESS:
         return may_change_address(state, c, err);
     case RING_CHANGE_READY:
-    case RING_CHANGE_SETTLED:
+    case RING_CHANGE_FINALIZED:
         return find_member(state, c->host_id, &member, err);
     case RING_CHANGE_REPAIRED:
         return may_record_repair(state, c, err);
@@ -486,10 +486,10 @@ static struct ring_member *members_of(struct ring_state *next)
  * data by now, and takes part in repair again. */
 static void set_member_normal(struct ring_state *next, struct ring_member *m)
 {
-    if (m->left_out)
+    if (m->excluded)
         m->repaired_s = ring_repaired_s(next);
     m->state = RING_MEMBER_NORMAL;
-    m->left_out = false;
+    m->excluded = false;
 }
 
 static void edit_members(struct ring_state *next, const struct ring_change *c)
@@ -503,13 +503,13 @@ static void edit_members(struct ring_state *next, const struct ring_change *c)
         m->state = RING_MEMBER_LEAVING;
         m->voter = false;
         m->token_count = 0;
-        m->left_out = false;
+        m->excluded = false;
     } else if (ringi_is_exclusion(c->kind)) {
         m->state = RING_MEMBER_JOINING;
-        m->left_out = true;
+        m->excluded = true;
         /* A member that rebuilds is up, and the majority may depend on its vote. */
         m->voter = m->voter && c->kind == RING_CHANGE_REBUILD;
-    } else if (c->kind == RING_CHANGE_READY && m->left_out) {
+    } else if (c->kind == RING_CHANGE_READY && m->excluded) {
         set_member_normal(next, m);
     } else if (c->kind == RING_CHANGE_ADDRESS) {
         m->address = c->address;

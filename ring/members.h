@@ -42,7 +42,7 @@ struct ring_member {
     bool voter; /* an acceptor for the next metadata log entry */
     /* Set on a JOINING member that was excluded from repair while it was down. At each start, its
      * data in the ranges that it still has to stream counts as stale. */
-    bool left_out;
+    bool excluded;
     struct base_slice address; /* HOST:PORT of its HTTP listener */
     struct base_slice dc, rack;
     const int64_t *tokens; /* ascending */
@@ -149,7 +149,7 @@ static inline bool ring_set_has(const struct ring_set *set, int member)
  *
  * Writes go to both sets and must meet the consistency level in each. Reads go to `from` while any
  * member of `to` lacks data, and then to `to`. The move ends once a quorum of `from` is known to
- * have learned of that switch (RING_CHANGE_SETTLED). */
+ * have learned of that switch (RING_CHANGE_FINALIZED). */
 struct ring_move {
     int64_t after, upto; /* (after, upto] */
     struct ring_set from, to;
@@ -199,9 +199,9 @@ enum ring_change_kind {
     /* Updates a member's address or version. Rejected if the data centre or rack differs, because
      * data would have to move. */
     RING_CHANGE_ADDRESS = 5,
-    RING_CHANGE_REPLACE = 6, /* a new member takes the tokens of the dead member `other` */
-    RING_CHANGE_READY = 7,   /* the member has streamed all data of `spans` */
-    RING_CHANGE_SETTLED = 8, /* finalizes `spans`: their old replicas get no more writes */
+    RING_CHANGE_REPLACE = 6,   /* a new member takes the tokens of the dead member `other` */
+    RING_CHANGE_READY = 7,     /* the member has streamed all data of `spans` */
+    RING_CHANGE_FINALIZED = 8, /* finalizes `spans`: their old replicas get no more writes */
     /* Removes the member permanently, without waiting for its data. Data that no other member has
      * is lost. */
     RING_CHANGE_REMOVE = 9,

@@ -88,7 +88,7 @@ const char *ringi_exclusion_blocker(const struct ring_state *state, uint16_t mem
             if (mine && move->from.count == 1 && move->lacking.count)
                 return "the member is the only source of rows that are still being streamed";
             for (uint16_t k = 0; k < move->lacking.count; k++)
-                if (state->members[move->lacking.members[k]].left_out &&
+                if (state->members[move->lacking.members[k]].excluded &&
                     (mine || ring_set_has(&move->to, member)))
                     return "the member shares ranges with another excluded member, so too few "
                            "replicas would remain";
@@ -101,7 +101,7 @@ const char *ringi_exclusion_blocker(const struct ring_state *state, uint16_t mem
 static bool waits_only_for_excluded(const struct ring_state *state, const struct ring_move *move)
 {
     for (uint16_t i = 0; i < move->lacking.count; i++)
-        if (!state->members[move->lacking.members[i]].left_out)
+        if (!state->members[move->lacking.members[i]].excluded)
             return false;
     for (uint16_t i = 0; i < move->to.count; i++)
         if (!ring_set_has(&move->from, move->to.members[i]) &&
@@ -128,11 +128,11 @@ bool ring_is_data_stale(const struct ring_state *before, const struct ring_state
     bool lacks = false;
     if (before && before->member_count && was < 0 && member >= 0)
         return true; /* a joining node; a cluster's first member keeps its data */
-    if (member < 0 || !after->members[member].left_out)
+    if (member < 0 || !after->members[member].excluded)
         return false;
     for (size_t i = 0; moves && i < moves->count && !lacks; i++)
         lacks = ring_set_has(&moves->moves[i].lacking, (uint16_t)member);
-    return lacks && (was < 0 || !before->members[was].left_out ||
+    return lacks && (was < 0 || !before->members[was].excluded ||
                      ring_repaired_s(before) != ring_repaired_s(after));
 }
 
@@ -180,7 +180,7 @@ struct maker {
     const struct ringi_step *step;
     /* Indexes of the change's host, the member that is permanently removed, and the member that is
      * excluded from repair. Each is UINT16_MAX if there is none. */
-    uint16_t subject, gone, left_out;
+    uint16_t subject, gone, excluded;
     struct draft from, to, lacking;
     struct draft were;          /* `to` before its lacking members were removed */
     struct draft reads, writes; /* read and write sets before the change */
@@ -194,7 +194,7 @@ static int maker_init(struct maker *m, const struct ringi_step *step)
     const size_t cap = 2 * step->next->member_count + 1;
     uint16_t *memory = malloc(BASE_COUNT(drafts) * cap * sizeof *memory);
     *m = (struct maker){
-        .step = step, .subject = UINT16_MAX, .gone = UINT16_MAX, .left_out = UINT16_MAX};
+        .step = step, .subject = UINT16_MAX, .gone = UINT16_MAX, .excluded = UINT16_MAX};
     if (!memory)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < BASE_COUNT(drafts); i++)
@@ -207,7 +207,7 @@ static int maker_init(struct maker *m, const struct ringi_step *step)
         else if (step->change->kind == RING_CHANGE_REPLACE)
             m->gone = (uint16_t)ring_member_find(step->next, step->change->other);
         else if (ringi_is_exclusion(step->change->kind))
-            m->left_out = m->subject;
+            m->excluded = m->subject;
     }
     return BASE_OK;
 }
@@ -293,10 +293,10 @@ static void find_lacking(struct maker *m, const struct ring_set *target, bool re
 static void exclude_member(struct maker *m)
 {
     if (m->from.set.count > 1)
-        draft_remove(&m->from, m->left_out);
-    if (ring_set_has(&m->to.set, m->left_out) && !ring_set_has(&m->from.set, m->left_out) &&
-        !ring_set_has(&m->lacking.set, m->left_out))
-        draft_put(&m->lacking, m->left_out);
+        draft_remove(&m->from, m->excluded);
+    if (ring_set_has(&m->to.set, m->excluded) && !ring_set_has(&m->from.set, m->excluded) &&
+        !ring_set_has(&m->lacking.set, m->excluded))
+        draft_put(&m->lacking, m->excluded);
 }
 
 /* Computes the next move of a range into m->from, m->to and m->lacking. Returns false if the range
@@ -312,16 +312,16 @@ static bool compute_range_move(struct maker *m, const struct ring_range *old,
         draft_map(m, &m->to, &move->to);
         draft_map(m, &m->lacking, &move->lacking);
     }
-    if (m->left_out != UINT16_MAX)
+    if (m->excluded != UINT16_MAX)
         exclude_member(m);
     if (kind == RING_CHANGE_READY)
         draft_remove(&m->lacking, m->subject);
-    bool settles = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
-                   (move->lacking.count == 0 || kind == RING_CHANGE_READY),
-         is_settled = settles && kind == RING_CHANGE_SETTLED && move->lacking.count == 0;
-    if (settles && !is_settled && m->from.set.count && !same_set(&m->from.set, &m->to.set))
+    bool finalizes = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
+                     (move->lacking.count == 0 || kind == RING_CHANGE_READY),
+         is_finalized = finalizes && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
+    if (finalizes && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
         return true; /* awaits SETTLED, which is unnecessary without old replicas */
-    if (settles) {
+    if (finalizes) {
         draft_copy(&m->from, &m->to.set);
         move = NULL;
     }

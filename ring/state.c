@@ -28,7 +28,7 @@ enum {
     VERSION_WITHOUT_MOVES = 1,
     FLAG_VOTER = 1,
     FLAG_GONE = 2,
-    FLAG_LEFT_OUT = 4
+    FLAG_EXCLUDED = 4
 };
 
 /* Reference counting and lookups. */
@@ -168,7 +168,7 @@ int64_t ring_repaired_s(const struct ring_state *state)
 {
     int64_t least = INT64_MAX;
     for (size_t i = 0; i < state->member_count; i++)
-        if (state->members[i].token_count && !state->members[i].left_out &&
+        if (state->members[i].token_count && !state->members[i].excluded &&
             state->members[i].repaired_s < least)
             least = state->members[i].repaired_s;
     return state->member_count ? least : 0;
@@ -237,13 +237,13 @@ const char *ringi_member_fault(const struct ring_member *m)
         return "invalid state";
     if (m->gone && m->state != RING_MEMBER_LEAVING)
         return "marked as gone but not leaving";
-    if (m->left_out && m->state != RING_MEMBER_JOINING)
+    if (m->excluded && m->state != RING_MEMBER_JOINING)
         return "excluded from repair but not joining";
     if (m->version == 0)
         return "message version is zero";
     if (!ringi_time_valid(m->repaired_s))
         return "invalid repair time";
-    if (m->voter && m->state != RING_MEMBER_NORMAL && !m->left_out)
+    if (m->voter && m->state != RING_MEMBER_NORMAL && !m->excluded)
         return "marked as a voter while joining or leaving";
     if (!ring_address_is_valid(m->address))
         return "address is not HOST:PORT";
@@ -402,7 +402,7 @@ static int put_member(struct base_buf *out, const struct ring_member *m)
     if (rc == BASE_OK)
         rc =
             base_buf_put_u8(out, (uint8_t)((m->voter ? FLAG_VOTER : 0) | (m->gone ? FLAG_GONE : 0) |
-                                           (m->left_out ? FLAG_LEFT_OUT : 0)));
+                                           (m->excluded ? FLAG_EXCLUDED : 0)));
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(out, m->address);
     if (rc == BASE_OK)
@@ -488,13 +488,13 @@ static int get_member(struct base_reader *in, uint8_t version, struct base_arena
     struct base_slice address, dc, rack;
     size_t token_count;
     if (!ringi_get_uuid(in, &out->host_id) || !base_get_u8(in, &member_state) ||
-        !base_get_u8(in, &flags) || (flags & ~(FLAG_VOTER | FLAG_GONE | FLAG_LEFT_OUT)) ||
+        !base_get_u8(in, &flags) || (flags & ~(FLAG_VOTER | FLAG_GONE | FLAG_EXCLUDED)) ||
         !base_get_bytes(in, &address) || !base_get_bytes(in, &dc) || !base_get_bytes(in, &rack))
         return BASE_E_CORRUPT;
     out->state = (enum ring_member_state)member_state;
     out->voter = flags & FLAG_VOTER;
     out->gone = flags & FLAG_GONE;
-    out->left_out = flags & FLAG_LEFT_OUT;
+    out->excluded = flags & FLAG_EXCLUDED;
     int rc = ringi_get_tokens(in, arena, &out->tokens, &token_count);
     if (rc == BASE_OK && version > VERSION_WITHOUT_REPAIRS && !base_get_u64le(in, &repaired))
         rc = BASE_E_CORRUPT;

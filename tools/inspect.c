@@ -19,7 +19,7 @@
 int toolsi_inspect_report_corruption(struct toolsi_inspect *in, const char *where, const char *what)
 {
     struct toolsi_line *line = &in->rows.line;
-    in->damage_count++;
+    in->corruption_count++;
     toolsi_line_begin(line, "DAMAGED");
     if (where) {
         toolsi_line_str(line, "file", in->path);
@@ -298,8 +298,8 @@ int tools_inspect(const char *argument, bool json, int (*print)(void *ctx, struc
     toolsi_rows_fini(&in.rows);
     if (schema)
         base_schema_release(schema);
-    if (rc == BASE_OK && in.damage_count)
-        rc = base_err_set(err, BASE_E_CORRUPT, "%s: corrupt in %zu %s", path, in.damage_count,
-                          in.damage_count == 1 ? "place" : "places");
+    if (rc == BASE_OK && in.corruption_count)
+        rc = base_err_set(err, BASE_E_CORRUPT, "%s: corrupt in %zu %s", path, in.corruption_count,
+                          in.corruption_count == 1 ? "place" : "places");
     return rc;
 }

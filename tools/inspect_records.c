@@ -23,7 +23,7 @@ static int print_head(void *ctx, const struct lsm_records_head *head)
     toolsi_line_u64(line, is_log ? "segment" : "number", head->number);
     toolsi_line_u64(line, "salt", head->salt);
     int rc = toolsi_line_end(line, r->in->err);
-    return rc == BASE_OK && head->is_damaged
+    return rc == BASE_OK && head->is_corrupt
                ? toolsi_inspect_report_corruption(r->in, "offset 0", "corrupt header")
                : rc;
 }
@@ -126,14 +126,14 @@ static int print_record(void *ctx, uint64_t offset, const struct lsm_record *rec
     return toolsi_inspect_report_if_corrupt(r->in, rc, where);
 }
 
-static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_damaged)
+static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
 {
     struct records *r = ctx;
     struct toolsi_line *line = &r->in->rows.line;
     char where[40], what[64];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
     snprintf(what, sizeof what, "%" PRIu64 " synced bytes contain no valid record", len);
-    if (is_damaged)
+    if (is_corrupt)
         return toolsi_inspect_report_corruption(r->in, where, what);
     toolsi_line_begin(line, "unused");
     toolsi_line_u64(line, "offset", offset);

@@ -20,7 +20,7 @@ struct tool {
     struct base_schema *schema; /* NULL if unknown */
     struct toolsi_printer printer;
     bool json;
-    size_t file_count, damaged_count;
+    size_t file_count, corrupt_count;
     struct base_err *err;
     bool indexes; /* also process index files */
 };
@@ -253,7 +253,7 @@ static int verify_file(struct tool *tool, const char *path)
     }
     if (rc != BASE_OK && rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
         return base_err_set(tool->err, rc, "%s", fault.text);
-    tool->damaged_count += rc != BASE_OK;
+    tool->corrupt_count += rc != BASE_OK;
     return print_verify_result(tool, path, &info, rc == BASE_OK ? NULL : &fault);
 }
 
@@ -284,8 +284,8 @@ int tools_sstable_command(const char *command, const char *path, bool json,
     int rc = run_on(&tool, path, fn);
     if (tool.schema)
         base_schema_release(tool.schema);
-    if (rc == BASE_OK && tool.damaged_count)
+    if (rc == BASE_OK && tool.corrupt_count)
         rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are corrupt",
-                          tool.damaged_count, tool.file_count);
+                          tool.corrupt_count, tool.file_count);
     return rc;
 }

@@ -12,7 +12,7 @@ struct lsm_sstable_info;
 struct toolsi_inspect {
     struct toolsi_rows rows; /* all output goes through rows.line */
     const char *path;
-    size_t damage_count;
+    size_t corruption_count;
     struct base_err *err;
 };
 /* Prints a DAMAGED line and counts it. Inspection continues, and the command fails at the end.

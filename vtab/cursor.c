@@ -57,7 +57,7 @@ struct cursor {
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */
     unsigned ordinal;      /* number among the cursors with this plan, during runahead */
     struct vtabi_prefetch *ahead;
-    bool answered; /* the current rows come from the prefetcher */
+    bool prefetched; /* the current rows come from the prefetcher */
 };
 
 static struct vtabi_table *table_of(const struct cursor *c)
@@ -90,7 +90,7 @@ static void close_reads(struct cursor *c)
     for (; c->open_count; c->open_count--)
         node_read_close(c->reads[(c->open_at + c->open_count - 1) % AHEAD_MAX].read);
     c->open_at = 0;
-    c->answered = false;
+    c->prefetched = false;
 }
 
 /* Restores the state before xFilter. Buffers keep their memory. */
@@ -465,7 +465,7 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
 {
     for (;;) {
         vtabi_row_next(&c->row);
-        if (c->answered) {
+        if (c->prefetched) {
             vtabi_prefetch_next(c->ahead, live);
             return BASE_OK;
         }
@@ -566,7 +566,7 @@ static int try_prefetch(struct cursor *c, int idx_num, const char *idx_str, stru
         c->cmd.filter_count || !node_keys_ahead(c->link->session, c->binding->table))
         return BASE_OK;
     limit_rows(c);
-    const struct vtabi_filter_call asked = {
+    const struct vtabi_filter_call filter_call = {
         .table = table,
         .session = c->link->session,
         .schema = c->binding->table,
@@ -577,7 +577,7 @@ static int try_prefetch(struct cursor *c, int idx_num, const char *idx_str, stru
         .consistency = c->consistency,
         .request = &c->request,
     };
-    return vtabi_prefetch_lookup(&c->ahead, &asked, &c->answered, err);
+    return vtabi_prefetch_lookup(&c->ahead, &filter_call, &c->prefetched, err);
 }
 
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,

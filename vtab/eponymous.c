@@ -265,8 +265,8 @@ static int fill_from_command(struct vtabi_link *link, const char *command, const
     bool more = false;
     base_buf_init(&json, VTABI_BUF_MAX);
     int rc = node_admin(link->node, command, NULL, 0, &json, err);
-    struct base_slice answer = base_buf_view(&json);
-    base_json_walk_begin(&walk, array ? base_json_member(answer, array) : answer);
+    struct base_slice response = base_buf_view(&json);
+    base_json_walk_begin(&walk, array ? base_json_member(response, array) : response);
     if (rc == BASE_OK)
         rc = base_json_walk_next(&walk, &more, err);
     for (; rc == BASE_OK && more; rc = base_json_walk_next(&walk, &more, err)) {

@@ -29,7 +29,7 @@ enum {
 };
 
 /* One lookup of a batch and the location of its rows. */
-struct answer {
+struct result {
     struct vtabi_lookup lookup;
     size_t at, end; /* byte offsets in the batch's `rows` */
     bool complete;
@@ -37,14 +37,14 @@ struct answer {
 
 struct batch {
     size_t first, count;    /* range of predicted lookups */
-    struct answer *answers; /* sorted, one per distinct lookup */
-    size_t answer_count, cap;
+    struct result *results; /* sorted, one per distinct lookup */
+    size_t result_count, cap;
     struct read {
         struct node_read *read;
         struct base_read cmd;
         struct base_buf row_keys;
         struct base_range ranges[ROWS_MAX];
-        size_t first, count; /* range of `answers` */
+        size_t first, count; /* range of `results` */
         bool open;
     } reads[READS_MAX];
     /* Each row is stored as a length-prefixed clustering key, row and static row, followed by their
@@ -62,7 +62,7 @@ struct vtabi_prefetch {
     unsigned mispredictions;
     size_t window;
     struct batch batches[2], *now, *then;
-    const struct answer *answer; /* the result being returned */
+    const struct result *result; /* the result being returned */
     struct base_reader rows;
     int64_t last_lookup_us;          /* time of the latest lookup */
     uint64_t waited_us, runahead_us; /* time since the latest runahead, and its duration */
@@ -97,7 +97,7 @@ void vtabi_prefetch_free(struct vtabi_prefetch *ahead)
             node_read_free(batch->reads[k].read);
             base_buf_fini(&batch->reads[k].row_keys);
         }
-        free(batch->answers);
+        free(batch->results);
         base_buf_fini(&batch->rows);
     }
     vtabi_lookups_fini(&ahead->lookups);
@@ -129,10 +129,10 @@ static bool is_same_range(const struct base_range *a, const struct base_range *b
 
 /* Orders by clustering range and then by partition key, so that lookups of the same range are
  * adjacent. */
-static int compare_answers(const void *a, const void *b)
+static int compare_results(const void *a, const void *b)
 {
-    const struct vtabi_lookup *x = &((const struct answer *)a)->lookup;
-    const struct vtabi_lookup *y = &((const struct answer *)b)->lookup;
+    const struct vtabi_lookup *x = &((const struct result *)a)->lookup;
+    const struct vtabi_lookup *y = &((const struct result *)b)->lookup;
     int c = base_slice_compare(x->range.lo, y->range.lo);
     if (c == 0)
         c = base_slice_compare(x->range.hi, y->range.hi);
@@ -140,47 +140,48 @@ static int compare_answers(const void *a, const void *b)
 }
 
 /* Fills the batch with one entry per distinct lookup, in sorted order. */
-static int put_answers(struct vtabi_prefetch *ahead, struct batch *batch)
+static int put_results(struct vtabi_prefetch *ahead, struct batch *batch)
 {
-    void *answers = batch->answers;
+    void *results = batch->results;
     size_t n = 0, kept = 0;
-    int rc = base_array_reserve(&answers, &batch->cap, batch->count, sizeof *batch->answers);
-    batch->answers = answers;
+    int rc = base_array_reserve(&results, &batch->cap, batch->count, sizeof *batch->results);
+    batch->results = results;
     if (rc != BASE_OK)
         return rc;
     for (size_t i = 0; i < batch->count; i++) {
         struct vtabi_lookup lookup = vtabi_lookup_at(&ahead->lookups, batch->first + i);
         if (lookup.pkey.len)
-            batch->answers[n++] = (struct answer){.lookup = lookup};
+            batch->results[n++] = (struct result){.lookup = lookup};
     }
     if (n > 1)
-        qsort(batch->answers, n, sizeof *batch->answers, compare_answers);
+        qsort(batch->results, n, sizeof *batch->results, compare_results);
     for (size_t i = 0; i < n; i++)
-        if (kept == 0 || compare_answers(&batch->answers[kept - 1], &batch->answers[i]) != 0)
-            batch->answers[kept++] = batch->answers[i];
-    batch->answer_count = kept;
+        if (kept == 0 || compare_results(&batch->results[kept - 1], &batch->results[i]) != 0)
+            batch->results[kept++] = batch->results[i];
+    batch->result_count = kept;
     return BASE_OK;
 }
 
-static bool is_row(const struct answer *answer)
+static bool is_row(const struct result *result)
 {
-    const struct base_range *range = &answer->lookup.range;
+    const struct base_range *range = &result->lookup.range;
     return range->lo.len && base_slice_equal(range->lo, range->hi);
 }
 
 /* Returns how many of the batch's lookups, starting at `first`, one read can fetch. A read covers
  * either the same range of several partitions or several rows of one partition. */
-static size_t count_combinable(const struct batch *batch, const struct vtabi_filter_call *asked,
-                               size_t first)
+static size_t count_combinable(const struct batch *batch,
+                               const struct vtabi_filter_call *filter_call, size_t first)
 {
-    const struct answer *one = &batch->answers[first];
-    size_t left = batch->answer_count - first, n = 1;
-    size_t keys = node_keys_ahead(asked->session, asked->schema);
+    const struct result *one = &batch->results[first];
+    size_t left = batch->result_count - first, n = 1;
+    size_t keys = node_keys_ahead(filter_call->session, filter_call->schema);
     keys = keys < ROWS_MAX ? keys : ROWS_MAX;
-    bool limited = asked->cmd->row_limit != UINT64_MAX;
+    bool limited = filter_call->cmd->row_limit != UINT64_MAX;
     /* Reads with a LIMIT are combined only if it is small, and not in a write transaction, whose
      * buffered writes may hide some of the fetched rows. */
-    if (limited && (asked->cmd->row_limit > LIMIT_MAX || asked->table->link->joined_count))
+    if (limited &&
+        (filter_call->cmd->row_limit > LIMIT_MAX || filter_call->table->link->joined_count))
         return 1;
     while (n < keys && n < left && is_same_range(&one[n].lookup.range, &one->lookup.range))
         n++;
@@ -194,24 +195,25 @@ static size_t count_combinable(const struct batch *batch, const struct vtabi_fil
 }
 
 /* Starts one read for `count` lookups, beginning at `first`. */
-static int read_begin(struct batch *batch, struct read *read, const struct vtabi_filter_call *asked,
-                      size_t first, size_t count, struct base_err *err)
+static int read_begin(struct batch *batch, struct read *read,
+                      const struct vtabi_filter_call *filter_call, size_t first, size_t count,
+                      struct base_err *err)
 {
-    const struct answer *answers = &batch->answers[first];
+    const struct result *results = &batch->results[first];
     bool partitions =
-        count > 1 && !base_slice_equal(answers[0].lookup.pkey, answers[1].lookup.pkey);
+        count > 1 && !base_slice_equal(results[0].lookup.pkey, results[1].lookup.pkey);
     int rc = BASE_OK;
     read->first = first;
     read->count = count;
-    read->cmd = *asked->cmd;
+    read->cmd = *filter_call->cmd;
     read->cmd.values = false; /* the batch stores rows in encoded form */
     read->cmd.reversed &= !batch->backwards;
     for (size_t i = 0; i < count; i++)
-        read->ranges[i] = answers[i].lookup.range;
+        read->ranges[i] = results[i].lookup.range;
     read->cmd.slices = (struct base_slices){read->ranges, partitions ? 1 : count};
     base_buf_reset(&read->row_keys);
     for (size_t i = 0; rc == BASE_OK && partitions && i < count; i++) {
-        rc = base_buf_put_bytes(&read->row_keys, answers[i].lookup.pkey);
+        rc = base_buf_put_bytes(&read->row_keys, results[i].lookup.pkey);
         if (rc == BASE_OK)
             rc = base_buf_put_u8(&read->row_keys, 0); /* an empty ckey selects the partition */
     }
@@ -222,10 +224,10 @@ static int read_begin(struct batch *batch, struct read *read, const struct vtabi
         read->cmd.partition_row_limit = read->cmd.row_limit;
         read->cmd.row_limit = UINT64_MAX;
     } else {
-        read->cmd.pkey = answers->lookup.pkey;
+        read->cmd.pkey = results->lookup.pkey;
     }
-    rc = node_read_open(asked->session, asked->schema, &read->cmd, asked->consistency, &read->read,
-                        err);
+    rc = node_read_open(filter_call->session, filter_call->schema, &read->cmd,
+                        filter_call->consistency, &read->read, err);
     read->open = rc == BASE_OK;
     return rc;
 }
@@ -233,31 +235,32 @@ static int read_begin(struct batch *batch, struct read *read, const struct vtabi
 /* Starts the reads for the predicted lookups from `first` on. The batch covers up to `window`
  * lookups, and shrinks until it needs no more concurrent reads than node_reads_ahead() allows. */
 static int batch_begin(struct vtabi_prefetch *ahead, struct batch *batch,
-                       const struct vtabi_filter_call *asked, size_t first, struct base_err *err)
+                       const struct vtabi_filter_call *filter_call, size_t first,
+                       struct base_err *err)
 {
-    size_t left = ahead->lookups.count - first, reads = node_reads_ahead(asked->session);
+    size_t left = ahead->lookups.count - first, reads = node_reads_ahead(filter_call->session);
     size_t done = 0;
     reads = reads < READS_MAX ? reads : READS_MAX;
     batch_close(batch);
     batch->first = first;
     batch->count = ahead->window < left ? ahead->window : left;
-    batch->write_count = asked->table->host->write_count;
-    batch->consistency = asked->consistency;
-    batch->backwards = asked->cmd->reversed && asked->cmd->row_limit == UINT64_MAX;
+    batch->write_count = filter_call->table->host->write_count;
+    batch->consistency = filter_call->consistency;
+    batch->backwards = filter_call->cmd->reversed && filter_call->cmd->row_limit == UINT64_MAX;
     base_buf_reset(&batch->rows);
     for (;; batch->count = batch->count / 2 > reads ? batch->count / 2 : reads) {
         size_t needed = 0;
-        if (put_answers(ahead, batch) != BASE_OK)
+        if (put_results(ahead, batch) != BASE_OK)
             return base_err_no_memory(err, "join");
-        for (size_t i = 0; i < batch->answer_count; i += count_combinable(batch, asked, i))
+        for (size_t i = 0; i < batch->result_count; i += count_combinable(batch, filter_call, i))
             needed++;
         if (needed <= reads)
             break;
     }
     int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && done < batch->answer_count; i++) {
-        rc = read_begin(batch, &batch->reads[i], asked, done, count_combinable(batch, asked, done),
-                        err);
+    for (size_t i = 0; rc == BASE_OK && done < batch->result_count; i++) {
+        rc = read_begin(batch, &batch->reads[i], filter_call, done,
+                        count_combinable(batch, filter_call, done), err);
         done += batch->reads[i].count;
     }
     if (rc != BASE_OK)
@@ -296,21 +299,21 @@ static int collect_read(struct batch *batch, struct read *read, struct base_err 
 {
     size_t i = read->first, end = read->first + read->count;
     struct base_live_row row;
-    batch->answers[i].at = batch->answers[i].end = batch->rows.len;
+    batch->results[i].at = batch->results[i].end = batch->rows.len;
     while (i < end && batch->rows.len < BATCH_SIZE_MAX) {
         int c = 1, rc = node_read_next(read->read, &row, err);
         if (rc != BASE_OK)
             return rc;
-        while (i < end && (c = compare_row(&row, &batch->answers[i].lookup)) > 0) {
-            batch->answers[i].complete = true;
+        while (i < end && (c = compare_row(&row, &batch->results[i].lookup)) > 0) {
+            batch->results[i].complete = true;
             if (++i < end)
-                batch->answers[i].at = batch->answers[i].end = batch->rows.len;
+                batch->results[i].at = batch->results[i].end = batch->rows.len;
         }
         if (c) /* the end, or a row that this transaction wrote to another partition */
             continue;
         if (keep_row(batch, &row) != BASE_OK)
             break;
-        batch->answers[i].end = batch->rows.len;
+        batch->results[i].end = batch->rows.len;
     }
     return BASE_OK;
 }
@@ -328,9 +331,9 @@ static int batch_collect(struct vtabi_prefetch *ahead, struct batch *batch, stru
         read->open = false;
     }
     size_t incomplete = 0;
-    for (size_t i = 0; i < batch->answer_count; i++)
-        incomplete += !batch->answers[i].complete;
-    if (2 * incomplete > batch->answer_count)
+    for (size_t i = 0; i < batch->result_count; i++)
+        incomplete += !batch->results[i].complete;
+    if (2 * incomplete > batch->result_count)
         ahead->mispredictions =
             MISPREDICTIONS_MAX; /* partitions are too large, so stop prefetching */
     /* Double the size of the next batch, as far as its rows are likely to fit. */
@@ -341,29 +344,31 @@ static int batch_collect(struct vtabi_prefetch *ahead, struct batch *batch, stru
     return rc;
 }
 
-static bool is_current(const struct batch *batch, size_t at, const struct vtabi_filter_call *asked)
+static bool is_current(const struct batch *batch, size_t at,
+                       const struct vtabi_filter_call *filter_call)
 {
     return at >= batch->first && at < batch->first + batch->count &&
-           batch->write_count == asked->table->host->write_count &&
-           batch->consistency == asked->consistency;
+           batch->write_count == filter_call->table->host->write_count &&
+           batch->consistency == filter_call->consistency;
 }
 
 /* Selects the rows for predicted lookup `at`. If the current batch does not cover it, switches to a
  * batch that does and starts the one after that. */
-static int answer(struct vtabi_prefetch *ahead, size_t at, const struct vtabi_filter_call *asked,
-                  bool *answered, struct base_err *err)
+static int result(struct vtabi_prefetch *ahead, size_t at,
+                  const struct vtabi_filter_call *filter_call, bool *prefetched,
+                  struct base_err *err)
 {
     int rc = BASE_OK;
-    if (!is_current(ahead->now, at, asked)) {
+    if (!is_current(ahead->now, at, filter_call)) {
         struct batch *batch = ahead->then;
         ahead->then = ahead->now;
         ahead->now = batch;
-        if (!is_current(batch, at, asked))
-            rc = batch_begin(ahead, batch, asked, at, err);
+        if (!is_current(batch, at, filter_call))
+            rc = batch_begin(ahead, batch, filter_call, at, err);
         size_t next = batch->first + batch->count;
         batch_close(ahead->then);
         if (rc == BASE_OK && next < ahead->lookups.count)
-            rc = batch_begin(ahead, ahead->then, asked, next, err);
+            rc = batch_begin(ahead, ahead->then, filter_call, next, err);
         if (rc == BASE_OK)
             rc = batch_collect(ahead, batch, err);
         if (rc != BASE_OK) {
@@ -371,13 +376,13 @@ static int answer(struct vtabi_prefetch *ahead, size_t at, const struct vtabi_fi
             return rc;
         }
     }
-    const struct answer wanted = {.lookup = vtabi_lookup_at(&ahead->lookups, at)};
-    ahead->answer = bsearch(&wanted, ahead->now->answers, ahead->now->answer_count,
-                            sizeof *ahead->now->answers, compare_answers);
-    *answered = ahead->answer && ahead->answer->complete;
-    if (*answered)
-        ahead->rows = base_reader(base_slice(ahead->now->rows.data + ahead->answer->at,
-                                             ahead->answer->end - ahead->answer->at));
+    const struct result wanted = {.lookup = vtabi_lookup_at(&ahead->lookups, at)};
+    ahead->result = bsearch(&wanted, ahead->now->results, ahead->now->result_count,
+                            sizeof *ahead->now->results, compare_results);
+    *prefetched = ahead->result && ahead->result->complete;
+    if (*prefetched)
+        ahead->rows = base_reader(base_slice(ahead->now->rows.data + ahead->result->at,
+                                             ahead->result->end - ahead->result->at));
     return BASE_OK;
 }
 
@@ -390,18 +395,19 @@ static uint64_t elapsed(int64_t from_us, int64_t to_us)
 
 /* Runs ahead to predict the next lookups, unless less time has passed since the previous runahead
  * than that runahead took. */
-static void predict_lookups(struct vtabi_prefetch *ahead, const struct vtabi_filter_call *asked,
+static void predict_lookups(struct vtabi_prefetch *ahead,
+                            const struct vtabi_filter_call *filter_call,
                             const struct vtabi_lookup *lookup)
 {
     bool too_early, ended = false;
-    size_t wanted = asked->number * WANTED_TIMES;
+    size_t wanted = filter_call->number * WANTED_TIMES;
     if (ahead->waited_us < ahead->runahead_us)
         return;
     int64_t then_us = node_wall_us();
-    bool found = vtabi_run_ahead(asked->table, asked->idx_num, asked->idx_str, asked->number,
-                                 lookup, wanted > WANTED_MIN ? wanted : WANTED_MIN,
-                                 STEPS_MIN + ahead->waited_us * STEPS_PER_US, &ahead->lookups,
-                                 &ended, &too_early);
+    bool found = vtabi_run_ahead(
+        filter_call->table, filter_call->idx_num, filter_call->idx_str, filter_call->number, lookup,
+        wanted > WANTED_MIN ? wanted : WANTED_MIN, STEPS_MIN + ahead->waited_us * STEPS_PER_US,
+        &ahead->lookups, &ended, &too_early);
     if (!found)
         discard_predictions(ahead);
     if (!found && too_early)
@@ -414,20 +420,21 @@ static void predict_lookups(struct vtabi_prefetch *ahead, const struct vtabi_fil
             MISPREDICTIONS_MAX; /* the statement cannot be predicted, so stop trying */
 }
 
-int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead_io, const struct vtabi_filter_call *asked,
-                          bool *answered, struct base_err *err)
+int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead_io,
+                          const struct vtabi_filter_call *filter_call, bool *prefetched,
+                          struct base_err *err)
 {
     struct vtabi_prefetch *ahead = *ahead_io;
     struct vtabi_lookup lookup;
     int64_t now_us = node_wall_us();
-    *answered = false;
+    *prefetched = false;
     if (!ahead && !(*ahead_io = ahead = prefetch_new()))
         return base_err_no_memory(err, "join");
     if (ahead->mispredictions == MISPREDICTIONS_MAX)
         return BASE_OK;
     ahead->waited_us += elapsed(ahead->last_lookup_us ? ahead->last_lookup_us : now_us, now_us);
     ahead->last_lookup_us = now_us;
-    vtabi_lookup_of(asked->request, &lookup);
+    vtabi_lookup_of(filter_call->request, &lookup);
     if (ahead->next < ahead->lookups.count) {
         const struct vtabi_lookup expected = vtabi_lookup_at(&ahead->lookups, ahead->next);
         if (vtabi_lookup_compare(&expected, &lookup) != 0) {
@@ -437,12 +444,12 @@ int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead_io, const struct vtabi_f
     }
     if (ahead->next == ahead->lookups.count && !ahead->ended) {
         discard_predictions(ahead);
-        predict_lookups(ahead, asked, &lookup);
+        predict_lookups(ahead, filter_call, &lookup);
     }
     if (ahead->next == ahead->lookups.count)
         return BASE_OK;
     size_t at = ahead->next++;
-    return lookup.pkey.len ? answer(ahead, at, asked, answered, err) : BASE_OK;
+    return lookup.pkey.len ? result(ahead, at, filter_call, prefetched, err) : BASE_OK;
 }
 
 void vtabi_prefetch_next(struct vtabi_prefetch *ahead, struct base_live_row *out)
@@ -459,5 +466,5 @@ void vtabi_prefetch_next(struct vtabi_prefetch *ahead, struct base_live_row *out
     }
     if (base_get_bytes(rows, &out->ckey) && base_get_bytes(rows, &out->row) &&
         base_get_bytes(rows, &out->static_row) && base_get_u32le(rows, &len))
-        out->pkey = ahead->answer->lookup.pkey;
+        out->pkey = ahead->result->lookup.pkey;
 }

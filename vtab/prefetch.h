@@ -94,7 +94,7 @@ struct vtabi_filter_call {
  * If it sets *answered, vtabi_prefetch_next() returns the rows; otherwise the cursor must read them
  * itself. Returns NOMEM or the error of a read. */
 BASE_MUST int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead,
-                                    const struct vtabi_filter_call *asked, bool *answered,
+                                    const struct vtabi_filter_call *filter_call, bool *prefetched,
                                     struct base_err *err);
 /* Returns the next prefetched row of the current lookup. out->pkey is empty at the end. The row is
  * valid until the next call of vtabi_prefetch_lookup(). */

@@ -280,16 +280,16 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
 static int submit(struct vtabi_write *w, size_t count)
 {
     struct node_session *session = w->table->link->session;
-    const bool alone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
+    const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
-    struct base_write what = {.mutations = base_buf_view(&w->w->mutation),
+    struct base_write spec = {.mutations = base_buf_view(&w->w->mutation),
                               .mutation_count = count,
                               .consistency = w->consistency,
                               .logged = count > 1 && !node_session_batch_unlogged(session)};
-    if (alone)
-        what.bytes = base_buf_share(&w->w->mutation);
-    int rc = node_write(session, w->schema, &what, NULL, w->err);
-    base_shared_release(what.bytes);
+    if (standalone)
+        spec.bytes = base_buf_share(&w->w->mutation);
+    int rc = node_write(session, w->schema, &spec, NULL, w->err);
+    base_shared_release(spec.bytes);
     return rc;
 }
 
@@ -324,7 +324,7 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
 static int submit_if_absent(struct vtabi_write *w)
 {
     struct vtabi_table *table = w->table;
-    const struct base_write what = {.mutations = base_buf_view(&w->w->mutation),
+    const struct base_write spec = {.mutations = base_buf_view(&w->w->mutation),
                                     .mutation_count = 1,
                                     .consistency = w->consistency,
                                     .local_serial = w->local_serial};
@@ -334,7 +334,7 @@ static int submit_if_absent(struct vtabi_write *w)
     else if (!table->link->has_updated && vtabi_is_single_row_insert(table->host->db, table->name))
         scope = NODE_INSERT_ONLY_ROW;
     table->wrote = true;
-    int rc = node_insert_if_absent(table->link->session, w->schema, &what, scope, w->err);
+    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
     return rc == BASE_E_CONDITION ? unique_failed(w) : rc;
 }
 
@@ -370,7 +370,7 @@ static int insert(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->w;
     bool wrote = true, wrote_static;
-    bool alone = is_static_insert(w);
+    bool standalone = is_static_insert(w);
     if (sqlite3_value_type(w->argv[w->table->column_key]) != SQLITE_NULL)
         return base_err_set(
             w->err, BASE_E_INVALID,
@@ -386,15 +386,15 @@ static int insert(struct vtabi_write *w)
     base_buf_reset(&b->ckey);
     base_buf_reset(&b->row);
     base_buf_reset(&b->originals);
-    if (rc == BASE_OK && !alone)
+    if (rc == BASE_OK && !standalone)
         rc = build_ckey(w);
     if (rc == BASE_OK)
         rc = vtabi_build_static_row(w, &wrote_static);
-    if (rc == BASE_OK && !alone)
+    if (rc == BASE_OK && !standalone)
         rc = vtabi_build_row(w, true, &wrote);
     if (rc != BASE_OK)
         return rc;
-    if (alone && !wrote_static)
+    if (standalone && !wrote_static)
         return fail_constraint(
             w, base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT requires the clustering columns or a static column",

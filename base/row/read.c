@@ -154,8 +154,8 @@ static int frozen_contains(const struct base_rows_filter *f, struct base_slice v
         bool is_null;
         if (!base_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
-        bool looked_at = !map || (i % 2 == 0) == keys;
-        *holds = looked_at && !is_null &&
+        bool is_compared = !map || (i % 2 == 0) == keys;
+        *holds = is_compared && !is_null &&
                  base_value_compare(element_type, element, f->filter->operand) == 0;
     }
     return BASE_OK;
@@ -307,7 +307,7 @@ static int filters_hold(struct base_rows *rows, const struct base_item *row, boo
 
 /* Returns whether a static row may be returned on its own. This requires that the slices select all
  * rows or none, and that no filter needs a row. */
-static bool static_may_stand_alone(const struct base_rows *rows)
+static bool allows_static_only_row(const struct base_rows *rows)
 {
     const struct base_slices *slices = &rows->cmd->slices;
     if (slices->count > 1 ||
@@ -441,12 +441,12 @@ int base_rows_next(struct base_rows *rows, struct base_live_row *out, struct bas
             if (hold)
                 return emit_row(rows, item.ckey, item.row, out);
         } else if (item.kind == BASE_ITEM_END) {
-            bool alone = rows->partition_rows_seen == 0 && rows->partition.static_row.len &&
-                         static_may_stand_alone(rows);
+            bool is_static_only = rows->partition_rows_seen == 0 &&
+                                  rows->partition.static_row.len && allows_static_only_row(rows);
             rows->in_partition = false;
-            if (alone && !rows->more)
+            if (is_static_only && !rows->more)
                 return emit_row(rows, (struct base_slice){0}, (struct base_slice){0}, out);
-            if (alone && (rc = keep_last(rows, true, err)) != BASE_OK)
+            if (is_static_only && (rc = keep_last(rows, true, err)) != BASE_OK)
                 return rc;
         }
     }

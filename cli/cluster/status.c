@@ -17,10 +17,10 @@
 enum { RESPONSE_SIZE_MAX = 16 << 20, QUERY_TIMEOUT_MS = 2000, READY_TIMEOUT_S = 120 };
 enum { COMMAND_TIMEOUT_MS = 3600 * 1000 }; /* a command may have to stream data */
 
-/* Sends a GET request and stores the response body in `answer`, which the caller has
+/* Sends a GET request and stores the response body in `response_body`, which the caller has
  * initialized. */
 static int http_get(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                    const char *path, struct base_buf *answer, unsigned *status,
+                    const char *path, struct base_buf *response_body, unsigned *status,
                     struct base_err *err)
 {
     char url[256];
@@ -29,9 +29,9 @@ static int http_get(const struct cli_cluster *cluster, const struct cli_cluster_
                                  .url = url,
                                  .timeout_ms = QUERY_TIMEOUT_MS,
                                  .body_size_max = RESPONSE_SIZE_MAX,
-                                 .answer = *answer};
+                                 .response_body = *response_body};
     int rc = net_http_fetch(&call, err);
-    *answer = call.answer;
+    *response_body = call.response_body;
     *status = call.status;
     return rc;
 }
@@ -51,15 +51,15 @@ int cli_cluster_run_nodetool(const struct cli_cluster *cluster, const struct cli
                                  .timeout_ms = COMMAND_TIMEOUT_MS,
                                  .body_size_max = RESPONSE_SIZE_MAX};
     struct base_buf text;
-    base_buf_init(&call.answer, RESPONSE_SIZE_MAX);
+    base_buf_init(&call.response_body, RESPONSE_SIZE_MAX);
     base_buf_init(&text, BASE_ERR_TEXT_SIZE);
     rc = net_http_fetch(&call, err);
     if (rc == BASE_OK && call.status != 200)
-        rc = base_json_get_string(base_buf_view(&call.answer), "error", &text) == BASE_OK
+        rc = base_json_get_string(base_buf_view(&call.response_body), "error", &text) == BASE_OK
                  ? base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)))
                  : base_err_set(err, BASE_E_INVALID, "%s: HTTP status %u", url, call.status);
     base_buf_fini(&text);
-    base_buf_fini(&call.answer);
+    base_buf_fini(&call.response_body);
     return rc;
 }
 
@@ -137,7 +137,7 @@ static int check_cql_port(const struct cli_cluster *cluster, const struct cli_cl
 int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
                            struct base_err *err)
 {
-    struct base_buf answer, dir;
+    struct base_buf response_body, dir;
     unsigned status;
     int errnum = 0;
     if (can_bind(cluster->port, node, &errnum))
@@ -145,12 +145,12 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
     if (errnum != EADDRINUSE)
         return base_err_set(err, base_err_from_errno(errnum), "%s cannot listen on %s:%u: %s",
                             node->name, node->address, cluster->port, strerror(errnum));
-    base_buf_init(&answer, RESPONSE_SIZE_MAX);
+    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
     base_buf_init(&dir, CLI_CLUSTER_PATH_MAX);
-    int rc = http_get(cluster, node, "/api/v1/info", &answer, &status, NULL);
-    struct base_slice pid = base_json_member(base_buf_view(&answer), "process_id");
+    int rc = http_get(cluster, node, "/api/v1/info", &response_body, &status, NULL);
+    struct base_slice pid = base_json_member(base_buf_view(&response_body), "process_id");
     if (rc == BASE_OK && pid.len &&
-        base_json_get_string(base_buf_view(&answer), "data_directory", &dir) == BASE_OK)
+        base_json_get_string(base_buf_view(&response_body), "data_directory", &dir) == BASE_OK)
         rc = base_err_set(err, BASE_E_BUSY,
                           "%s:%u is in use by the ringlet node of %.*s (process %.*s); stop it, or "
                           "use another port (ringlet --port 7100 cluster create)",
@@ -162,7 +162,7 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
                           "and stop it, or use another port (ringlet --port 7100 cluster create)",
                           node->address, cluster->port, cluster->port);
     base_buf_fini(&dir);
-    base_buf_fini(&answer);
+    base_buf_fini(&response_body);
     return rc;
 }
 
@@ -194,12 +194,12 @@ static bool parse_status(const struct cli_cluster *cluster, struct base_slice js
 static bool fetch_status(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
                          char (*seen)[3])
 {
-    struct base_buf answer;
+    struct base_buf response_body;
     unsigned status = 0;
-    base_buf_init(&answer, RESPONSE_SIZE_MAX);
-    bool ok = http_get(cluster, node, "/api/v1/status", &answer, &status, NULL) == BASE_OK &&
-              status == 200 && parse_status(cluster, base_buf_view(&answer), seen);
-    base_buf_fini(&answer);
+    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
+    bool ok = http_get(cluster, node, "/api/v1/status", &response_body, &status, NULL) == BASE_OK &&
+              status == 200 && parse_status(cluster, base_buf_view(&response_body), seen);
+    base_buf_fini(&response_body);
     return ok;
 }
 
@@ -217,13 +217,14 @@ void cli_cluster_view(const struct cli_cluster *cluster, struct cli_cluster_view
 
 bool cli_cluster_is_stopping(const struct cli_cluster *cluster, const struct cli_cluster_node *node)
 {
-    struct base_buf answer;
+    struct base_buf response_body;
     unsigned status = 0;
-    base_buf_init(&answer, RESPONSE_SIZE_MAX);
-    int rc = http_get(cluster, node, "/readyz", &answer, &status, NULL);
-    bool ending = rc != BASE_OK || (status != 200 && base_buf_put_u8(&answer, 0) == BASE_OK &&
-                                    strstr((const char *)answer.data, "drained"));
-    base_buf_fini(&answer);
+    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
+    int rc = http_get(cluster, node, "/readyz", &response_body, &status, NULL);
+    bool ending =
+        rc != BASE_OK || (status != 200 && base_buf_put_u8(&response_body, 0) == BASE_OK &&
+                          strstr((const char *)response_body.data, "drained"));
+    base_buf_fini(&response_body);
     return ending;
 }
 
@@ -236,22 +237,24 @@ static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *r
 {
     const struct cli_cluster_node *node = &cluster->nodes[at];
     char seen[CLI_CLUSTER_NODES_MAX][3];
-    struct base_buf answer;
+    struct base_buf response_body;
     struct base_err err = {0};
     unsigned status = 0;
-    base_buf_init(&answer, RESPONSE_SIZE_MAX);
-    int rc = http_get(cluster, node, "/readyz", &answer, &status, &err);
+    base_buf_init(&response_body, RESPONSE_SIZE_MAX);
+    int rc = http_get(cluster, node, "/readyz", &response_body, &status, &err);
     /* The only running member of a larger cluster is isolated, and has nothing to wait for. If
      * others run, the check of their status below fails instead. */
     bool ready =
         rc == BASE_OK &&
-        (status == 200 || (answer.len && memmem(answer.data, answer.len, "isolated: ", 10)));
+        (status == 200 ||
+         (response_body.len && memmem(response_body.data, response_body.len, "isolated: ", 10)));
     if (rc != BASE_OK)
         snprintf(why, size, "%s is not responding (%.300s)", node->name, err.text);
     else if (!ready)
         snprintf(why, size, "%s is not ready: %.*s", node->name,
-                 answer.len < 300 ? (int)answer.len : 300, (const char *)answer.data);
-    base_buf_fini(&answer);
+                 response_body.len < 300 ? (int)response_body.len : 300,
+                 (const char *)response_body.data);
+    base_buf_fini(&response_body);
     if (ready && !fetch_status(cluster, node, seen)) {
         snprintf(why, size, "cannot fetch the status of %s", node->name);
         return false;

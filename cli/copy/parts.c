@@ -49,13 +49,13 @@ static struct base_read make_part_read(const struct base_table *table, unsigned 
 static int flush(struct cli_copy_worker *w, struct base_err *err)
 {
     const struct cli_table_copy *copy = w->copy;
-    const struct base_write what = {.mutations = base_buf_view(&w->mutations),
+    const struct base_write spec = {.mutations = base_buf_view(&w->mutations),
                                     .mutation_count = w->count,
                                     .consistency = copy->consistency,
                                     .keeps_timestamps = true};
     if (w->count == 0)
         return BASE_OK;
-    int rc = node_write(w->to, copy->target, &what, NULL, err);
+    int rc = node_write(w->to, copy->target, &spec, NULL, err);
     base_buf_reset(&w->mutations);
     w->count = 0;
     return rc;

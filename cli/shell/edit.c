@@ -82,7 +82,7 @@ static unsigned char on_complete(EditLine *line, int key)
     struct cli_editor *e;
     struct base_buf text;
     struct cli_completions c;
-    unsigned char answer = CC_ERROR;
+    unsigned char action = CC_ERROR;
     (void)key;
     el_get(line, EL_CLIENTDATA, &e);
     const LineInfo *info = el_line(line);
@@ -102,14 +102,14 @@ static unsigned char on_complete(EditLine *line, int key)
         el_insertstr(line, word);
         el_insertstr(line, blank);
         free(word);
-        answer = CC_REFRESH;
+        action = CC_REFRESH;
     } else if (c.count > 1) {
         list_words(&c);
-        answer = CC_REDISPLAY;
+        action = CC_REDISPLAY;
     }
     cli_completions_fini(&c);
     base_buf_fini(&text);
-    return answer;
+    return action;
 }
 
 /* Returns the path of the history file, which the caller must free, or NULL if there is none. */

@@ -197,16 +197,17 @@ void cli_shell_execute(struct cli_shell *shell, struct base_slice statement)
 
 static void make_prompt(const struct cli_shell *shell, bool more, char *out, size_t size)
 {
-    char who[64] = "";
+    char user_prefix[64] = "";
     if (shell->user)
-        snprintf(who, sizeof who, "%.60s@", shell->user);
+        snprintf(user_prefix, sizeof user_prefix, "%.60s@", shell->user);
     if (!more && shell->keyspace)
-        snprintf(out, size, "%scqlsh:%s> ", who, shell->keyspace);
+        snprintf(out, size, "%scqlsh:%s> ", user_prefix, shell->keyspace);
     else if (!more)
-        snprintf(out, size, "%scqlsh> ", who);
+        snprintf(out, size, "%scqlsh> ", user_prefix);
     else
         snprintf(out, size, "%*s... ",
-                 (int)(strlen(who) + (shell->keyspace ? strlen(shell->keyspace) + 4 : 3)), "");
+                 (int)(strlen(user_prefix) + (shell->keyspace ? strlen(shell->keyspace) + 4 : 3)),
+                 "");
 }
 
 /* Appends the next line, with its newline, to `input->pending`. Returns CLI_EDIT_END at the end of

@@ -190,9 +190,9 @@ static bool has_timed_out(const struct cli_stress_connection *c, uint64_t now_ns
 
 static void close_timed_out(struct cli_stress_worker *w, uint64_t now_ns)
 {
-    if (now_ns - w->looked_ns < CLI_STRESS_SECOND_NS)
+    if (now_ns - w->checked_ns < CLI_STRESS_SECOND_NS)
         return;
-    w->looked_ns = now_ns;
+    w->checked_ns = now_ns;
     for (unsigned i = 0; i < w->connection_count; i++) {
         struct cli_stress_connection *c = &w->connections[i];
         if (!cli_stress_is_open(c) || !has_timed_out(c, now_ns))

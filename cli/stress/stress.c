@@ -98,7 +98,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
     run->end_ns =
         run->phase.duration_s > 0 ? run->start_ns + (uint64_t)(run->phase.duration_s * 1e9) : 0;
     for (size_t i = 0; i < run->cluster->node_count; i++)
-        atomic_store(&run->cluster->nodes[i].answers, 0);
+        atomic_store(&run->cluster->nodes[i].responses, 0);
     atomic_store(&run->next, 0);
     atomic_store(&run->stop, false);
     atomic_store(&run->running, o->loops);
@@ -159,7 +159,7 @@ static void show_nodes(const struct cli_stress_cluster *cluster, const struct re
            sum ? 100 * (double)r->total.routed / (double)sum : 0);
     for (size_t i = 0; i < cluster->node_count; i++)
         printf("  %s:%u responses: %llu\n", cluster->nodes[i].host, cluster->nodes[i].port,
-               (unsigned long long)atomic_load(&cluster->nodes[i].answers));
+               (unsigned long long)atomic_load(&cluster->nodes[i].responses));
 }
 
 static void show_latencies(const char *name, const struct cli_histogram *h)
@@ -234,7 +234,7 @@ static void put_nodes(struct base_json_writer *w, const struct cli_stress_cluste
         base_json_key(w, "address");
         base_json_str(w, address);
         base_json_key(w, "answers");
-        base_json_u64(w, atomic_load(&cluster->nodes[i].answers));
+        base_json_u64(w, atomic_load(&cluster->nodes[i].responses));
         base_json_close_object(w);
     }
     base_json_close_array(w);

@@ -158,9 +158,9 @@ BASE_MUST int cli_stress_put_bind(const struct cli_stress_options *o,
 struct cli_stress_node {
     const char *host;
     uint16_t port;
-    atomic_uint open;      /* open connections of all workers */
-    atomic_bool is_lost;   /* the node has been reported as lost */
-    atomic_ullong answers; /* responses in this phase, including errors */
+    atomic_uint open;        /* open connections of all workers */
+    atomic_bool is_lost;     /* the node has been reported as lost */
+    atomic_ullong responses; /* responses in this phase, including errors */
 };
 struct cli_stress_cluster {
     struct base_arena arena;

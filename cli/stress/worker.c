@@ -161,7 +161,7 @@ static struct cli_stress_connection *pick_node_connection(struct cli_stress_work
     unsigned step = (unsigned)w->run->cluster->node_count;
     for (unsigned i = 0; target->open && i < target->count; i++) {
         struct cli_stress_connection *c =
-            &w->connections[target->first + target->turn++ % target->count * step];
+            &w->connections[target->first + target->round_robin++ % target->count * step];
         if (cli_stress_is_open(c) && c->free >= 0)
             return c;
     }
@@ -177,9 +177,9 @@ static struct cli_stress_connection *pick_replica_connection(struct cli_stress_w
     size_t len = 0;
     while (len < w->run->cluster->route_len && route[len] != CLI_STRESS_NO_NODE)
         len++;
-    unsigned turn = w->turn++;
+    unsigned round_robin = w->round_robin++;
     for (size_t i = 0; i < len; i++) {
-        uint16_t node = route[(turn + i) % len];
+        uint16_t node = route[(round_robin + i) % len];
         if (best && w->targets[best->node].in_flight <= w->targets[node].in_flight)
             continue;
         struct cli_stress_connection *c = pick_node_connection(w, node);
@@ -193,9 +193,10 @@ static struct cli_stress_connection *pick_replica_connection(struct cli_stress_w
 static struct cli_stress_connection *pick_any_connection(struct cli_stress_worker *w)
 {
     struct cli_stress_connection *best = NULL;
-    unsigned nodes = (unsigned)w->run->cluster->node_count, turn = w->turn++;
+    unsigned nodes = (unsigned)w->run->cluster->node_count, round_robin = w->round_robin++;
     for (unsigned i = 0; i < nodes; i++) {
-        struct cli_stress_connection *c = pick_node_connection(w, (uint16_t)((turn + i) % nodes));
+        struct cli_stress_connection *c =
+            pick_node_connection(w, (uint16_t)((round_robin + i) % nodes));
         if (c && best)
             return w->targets[c->node].in_flight < w->targets[best->node].in_flight ? c : best;
         best = c ? c : best;
@@ -327,14 +328,14 @@ static bool is_row_correct(struct cli_stress_worker *w, const struct cli_stress_
     return true;
 }
 
-struct answer {
+struct reply {
     uint64_t rows;
     bool wrong, missing, failed;
 };
 
 static int check_response(struct cli_stress_worker *w, const struct cli_stress_connection *c,
                           const struct cli_stress_slot *slot, struct cql_message *message,
-                          struct answer *answer)
+                          struct reply *reply)
 {
     const struct cli_stress_statement *s = &w->run->workload->statements[slot->statement];
     struct cql_prefix prefix;
@@ -351,7 +352,7 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
         snprintf(text, sizeof text, "%s: %s: %.*s", s->name, driver_error_description(error.code),
                  BASE_SLICE_ARG(error.message));
         cli_stress_count_errors(w, 1, text);
-        answer->failed = true;
+        reply->failed = true;
         return BASE_OK;
     }
     if (!s->is_select)
@@ -360,22 +361,22 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
     rc = cql_get_result(&w->arena, c->cql.version, message->body, &result, &w->err);
     if (rc != BASE_OK)
         return rc;
-    answer->rows = result.row_count;
+    reply->rows = result.row_count;
     if (!w->run->options->check || s->column_count == 0 || result.column_count != s->column_count)
         return BASE_OK;
     struct cql_value *cells = base_arena_alloc(&w->arena, s->column_count * sizeof *cells);
     struct base_reader rows = base_reader(result.rows);
     if (!cells)
         return base_err_set(&w->err, BASE_E_NOMEM, "a row");
-    answer->missing = !cql_next_row(&rows, cells, s->column_count);
-    answer->wrong = !answer->missing && !is_row_correct(w, s, slot, cells);
+    reply->missing = !cql_next_row(&rows, cells, s->column_count);
+    reply->wrong = !reply->missing && !is_row_correct(w, s, slot, cells);
     return BASE_OK;
 }
 
 static int handle_response(struct cli_stress_worker *w, struct cli_stress_connection *c,
                            struct cql_message *message, uint64_t now_ns)
 {
-    struct answer answer = {0};
+    struct reply reply = {0};
     if (message->stream < 0) /* a server event */
         return BASE_OK;
     if ((unsigned)message->stream >= c->slot_count || !c->slots[message->stream].busy)
@@ -383,16 +384,16 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
                             "%s sent a response on stream %d, which has no request in flight",
                             c->cql.config.host, message->stream);
     struct cli_stress_slot *slot = &c->slots[message->stream];
-    int rc = check_response(w, c, slot, message, &answer);
+    int rc = check_response(w, c, slot, message, &reply);
     if (rc != BASE_OK)
         return rc;
-    if (!answer.failed) {
+    if (!reply.failed) {
         bool fixed = w->run->options->fixed;
         pthread_mutex_lock(&w->lock);
         w->counts.operations[slot->statement]++;
-        w->counts.rows += answer.rows;
-        w->counts.wrong += answer.wrong;
-        w->counts.missing += answer.missing;
+        w->counts.rows += reply.rows;
+        w->counts.wrong += reply.wrong;
+        w->counts.missing += reply.missing;
         w->counts.routed += slot->routed;
         cli_histogram_record(&w->counts.response, now_ns - (fixed ? slot->due_ns : slot->sent_ns));
         if (fixed)
@@ -405,7 +406,7 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
     c->in_flight--;
     w->targets[c->node].in_flight--;
     w->in_flight--;
-    atomic_fetch_add_explicit(&w->run->cluster->nodes[c->node].answers, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&w->run->cluster->nodes[c->node].responses, 1, memory_order_relaxed);
     return BASE_OK;
 }
 
@@ -448,7 +449,7 @@ static int read_in(struct cli_stress_worker *w, struct cli_stress_connection *c)
 
 /* Runs one iteration of the event loop, waiting at most `wait_ns` for events. */
 
-static int turn(struct cli_stress_worker *w, uint64_t wait_ns)
+static int round_robin(struct cli_stress_worker *w, uint64_t wait_ns)
 {
     struct epoll_event events[EVENTS];
     struct timespec wait = {.tv_sec = (time_t)(wait_ns / SECOND_NS),
@@ -491,7 +492,7 @@ static void *work(void *arg)
             more = send_due_requests(w, &wait_ns);
         write_all(w);
         if (w->rc == BASE_OK && (more || w->in_flight > 0))
-            w->rc = turn(w, wait_ns);
+            w->rc = round_robin(w, wait_ns);
     }
     if (w->rc != BASE_OK)
         atomic_store(&run->stop, true);

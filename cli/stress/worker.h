@@ -33,18 +33,18 @@ struct cli_stress_connection {
 };
 struct cli_stress_target { /* a worker's state for one node */
     unsigned first, count; /* its connections are first, first + node_count, ... */
-    unsigned turn, open, in_flight;
+    unsigned round_robin, open, in_flight;
     uint64_t again_ns; /* time of the next reconnection attempt */
 };
 struct cli_stress_worker {
     struct cli_stress_run *run;
     unsigned number, of;
     struct cli_stress_connection *connections;
-    unsigned connection_count, turn;
+    unsigned connection_count, round_robin;
     struct cli_stress_target *targets; /* indexed by node */
     unsigned open, in_flight, in_flight_max;
     uint64_t disconnected_ns; /* when the last connection was lost; 0 if one is open */
-    uint64_t looked_ns;       /* time of the last check for request timeouts */
+    uint64_t checked_ns;      /* time of the last check for request timeouts */
     uint64_t scheduled;       /* operations sent in this phase, for rate limiting */
     int epoll;
     struct base_arena arena;

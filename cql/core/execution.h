@@ -34,7 +34,7 @@ struct cql_column_spec {
     const struct base_type *type;
 };
 
-enum cql_answer { CQL_DONE, CQL_PENDING };
+enum cql_progress { CQL_DONE, CQL_PENDING };
 
 /* A replica that responded with an error. */
 struct cql_failed_replica {
@@ -84,7 +84,7 @@ struct cql_read {
  * replica. If the condition is false, rc is CONDITION and `current` holds the rows that were
  * examined (base/row/condition.h). */
 struct cql_write {
-    struct base_write what;
+    struct base_write spec;
     const struct base_table *table; /* the table of the first mutation */
     void (*ready)(struct cql_write *write);
     /* Valid after DONE: */
@@ -99,7 +99,7 @@ struct cql_write {
  * must stay valid until `ready` is called. `decide` runs on the calling thread or on the thread
  * that calls `ready`. */
 struct cql_transaction {
-    struct base_transaction what;
+    struct base_transaction spec;
     size_t written_count; /* number of mutations in what.footprint, for permission checks */
     void (*ready)(struct cql_transaction *transaction);
     /* Valid after DONE: */
@@ -137,14 +137,14 @@ struct cql_port_ops {
     int64_t (*now_us)(struct cql_ports *ports);    /* wall clock, for now() and TTLs */
     void (*random)(struct cql_ports *ports, void *out, size_t len);
     /* Fetches the next row. The first call opens the read. */
-    enum cql_answer (*read_next)(struct cql_ports *ports, struct cql_read *read);
+    enum cql_progress (*read_next)(struct cql_ports *ports, struct cql_read *read);
     /* Closes the read. It may be called at any time, including while PENDING, after which `ready`
      * is not called. It has no effect on a read that was never opened. */
     void (*read_close)(struct cql_ports *ports, struct cql_read *read);
-    enum cql_answer (*write)(struct cql_ports *ports, struct cql_write *write);
+    enum cql_progress (*write)(struct cql_ports *ports, struct cql_write *write);
     /* NULL if transactions are not available. */
-    enum cql_answer (*transact)(struct cql_ports *ports, struct cql_transaction *transaction);
-    enum cql_answer (*admin)(struct cql_ports *ports, struct cql_admin *admin);
+    enum cql_progress (*transact)(struct cql_ports *ports, struct cql_transaction *transaction);
+    enum cql_progress (*admin)(struct cql_ports *ports, struct cql_admin *admin);
     /* Records a trace event and copies its text. Called only if cql_exec.tracing is set. */
     void (*trace)(struct cql_ports *ports, const char *fmt, ...) BASE_PRINTF(2, 3);
 };

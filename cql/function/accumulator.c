@@ -35,21 +35,21 @@ void cqli_accumulator_reset(struct cqli_accumulator *a)
     *a = (struct cqli_accumulator){.arena = a->arena,
                                    .op = a->op,
                                    .type = a->type,
-                                   .room = a->room,
-                                   .room_size = a->room_size};
+                                   .storage = a->storage,
+                                   .storage_size = a->storage_size};
 }
 
 static int retain_value(struct cqli_accumulator *a, struct base_slice value, struct base_err *err)
 {
-    if (value.len > a->room_size) {
-        a->room_size = 0;
-        if (!(a->room = base_arena_alloc(a->arena, value.len * 2)))
+    if (value.len > a->storage_size) {
+        a->storage_size = 0;
+        if (!(a->storage = base_arena_alloc(a->arena, value.len * 2)))
             return base_err_no_memory(err, NULL);
-        a->room_size = value.len * 2;
+        a->storage_size = value.len * 2;
     }
     if (value.len)
-        memmove(a->room, value.data, value.len);
-    a->value = base_slice(a->room, value.len);
+        memmove(a->storage, value.data, value.len);
+    a->value = base_slice(a->storage, value.len);
     a->has_value = true;
     return BASE_OK;
 }

@@ -16,8 +16,8 @@ struct node {
     const struct cqli_expr *expr;
     struct cqli_accumulator accumulator; /* state of an aggregate */
     struct cql_value first; /* otherwise the first row's value, stored in the buffer below */
-    uint8_t *room;
-    size_t room_size;
+    uint8_t *storage;
+    size_t storage_size;
 };
 struct cqli_aggregation {
     struct cqli_group group;
@@ -106,17 +106,17 @@ void cqli_aggregation_reset(struct cqli_aggregation *a)
 static int retain_first_value(struct cqli_aggregation *a, struct node *node,
                               const struct cql_value *value, struct cqli_eval *eval)
 {
-    if (value->bytes.len > node->room_size) {
+    if (value->bytes.len > node->storage_size) {
         const size_t size = value->bytes.len * 2;
-        void *room = base_arena_alloc(a->arena, size);
-        if (!room)
+        void *storage = base_arena_alloc(a->arena, size);
+        if (!storage)
             return cqli_eval_no_memory(eval);
-        node->room = room;
-        node->room_size = size;
+        node->storage = storage;
+        node->storage_size = size;
     }
     if (value->bytes.len)
-        memcpy(node->room, value->bytes.data, value->bytes.len);
-    node->first = (struct cql_value){value->state, base_slice(node->room, value->bytes.len)};
+        memcpy(node->storage, value->bytes.data, value->bytes.len);
+    node->first = (struct cql_value){value->state, base_slice(node->storage, value->bytes.len)};
     return BASE_OK;
 }
 

@@ -27,8 +27,8 @@ struct cqli_accumulator {
     } floats; /* SUM and AVG of float and double */
     bool has_value;
     struct base_slice value; /* MIN and MAX; SUM and AVG of varint and decimal */
-    uint8_t *room;
-    size_t room_size;
+    uint8_t *storage;
+    size_t storage_size;
 };
 /* Initializes an empty accumulator. SUM and AVG require a numeric type. */
 void cqli_accumulator_init(struct cqli_accumulator *a, struct base_arena *arena,

@@ -227,8 +227,8 @@ static int check_item(const struct cql_batch_item *item, struct base_err *err)
     return BASE_OK;
 }
 
-enum cql_answer cqli_batch_start(struct cql_exec *exec, enum cql_batch_kind kind,
-                                 const struct cql_batch_item *from, size_t count)
+enum cql_progress cqli_batch_start(struct cql_exec *exec, enum cql_batch_kind kind,
+                                   const struct cql_batch_item *from, size_t count)
 {
     struct cqli_item *items = base_arena_alloc(exec->arena, (count + 1) * sizeof *items);
     exec->state = NULL;

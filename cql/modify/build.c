@@ -315,7 +315,7 @@ static int eval_operands(struct cqli_update *u)
 static int eval_target(struct cqli_update *u)
 {
     struct cqli_place *known = u->run->places ? &u->run->places[u->run->next] : NULL;
-    if (known && !u->run->looks && !u->m->json) {
+    if (known && !u->run->is_first_pass && !u->m->json) {
         u->target = known->target;
         u->originals = known->originals;
         return BASE_OK;
@@ -354,7 +354,7 @@ int cqli_update_begin(struct cqli_run *run, const struct cqli_item *item, int64_
     rc = eval_ttl(u);
     if (rc == BASE_OK)
         rc = eval_target(u);
-    return rc == BASE_OK && !run->looks ? eval_operands(u) : rc;
+    return rc == BASE_OK && !run->is_first_pass ? eval_operands(u) : rc;
 }
 
 /* Rows. */

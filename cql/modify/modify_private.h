@@ -257,7 +257,7 @@ struct cqli_run {
     const struct cqli_item *items;
     size_t item_count, next;
     bool is_batch, conditional, counts; /* counts: all statements are on counter tables */
-    bool looks;                         /* first pass of a transaction (cqli_modify_first_pass) */
+    bool is_first_pass;                 /* first pass of a transaction (cqli_modify_first_pass) */
     struct cqli_place *places;          /* one per item; NULL outside a transaction */
     enum cql_batch_kind kind;
     int64_t ts, now_us, now_s;
@@ -284,12 +284,12 @@ struct cqli_run {
 };
 /* Starts executing `items`, which must stay valid until the execution ends. `timestamp` is the
  * batch's USING TIMESTAMP, or NULL. Returns like cqli_modify_start(). */
-enum cql_answer cqli_run_start(struct cql_exec *exec, const struct cqli_item *items, size_t count,
-                               bool is_batch, enum cql_batch_kind kind,
-                               const struct cqli_expr *timestamp);
+enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *items, size_t count,
+                                 bool is_batch, enum cql_batch_kind kind,
+                                 const struct cqli_expr *timestamp);
 /* Sets exec->result and exec->rc for an LWT: the [applied] column and, if it is false, the current
  * values. This may need a read. If it returns CQL_PENDING, it calls cqli_exec_finish() itself. */
-enum cql_answer cqli_result_applied(struct cqli_run *run, bool applied);
+enum cql_progress cqli_result_applied(struct cqli_run *run, bool applied);
 /* Checks that the statements may form one batch. Runs before any evaluation. Fails with INVALID. */
 BASE_MUST int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp,
                                const struct cqli_item *items, size_t count, struct base_err *err);

@@ -271,7 +271,7 @@ static void finish_not_applied(struct cqli_run *run, const struct base_live_row 
 
 static void first_row_ready(struct cql_read *read);
 
-static enum cql_answer take_first_row(struct cqli_run *run)
+static enum cql_progress take_first_row(struct cqli_run *run)
 {
     struct cql_ports *ports = run->exec->ports;
     if (ports->ops->read_next(ports, run->read) == CQL_PENDING)
@@ -289,7 +289,7 @@ static void first_row_ready(struct cql_read *read)
         cqli_exec_finish(run->exec);
 }
 
-static enum cql_answer read_first_row(struct cqli_run *run)
+static enum cql_progress read_first_row(struct cqli_run *run)
 {
     const struct cqli_partition *partition = run->mutations.first;
     struct cql_exec *exec = run->exec;
@@ -313,7 +313,7 @@ static enum cql_answer read_first_row(struct cqli_run *run)
     return take_first_row(run);
 }
 
-enum cql_answer cqli_result_applied(struct cqli_run *run, bool applied)
+enum cql_progress cqli_result_applied(struct cqli_run *run, bool applied)
 {
     bool names_row = run->mutations.first->table->clustering_count == 0;
     for (size_t i = 0; i < run->evaluated_count; i++)

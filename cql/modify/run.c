@@ -135,7 +135,7 @@ static int keep_row(struct cqli_run *run)
 
 /* Continues the current statement's reads. Returns CQL_DONE, with the status in *rc, when all have
  * completed or one has failed. */
-static enum cql_answer continue_reads(struct cqli_run *run, int *rc)
+static enum cql_progress continue_reads(struct cqli_run *run, int *rc)
 {
     struct cql_ports *ports = run->exec->ports;
     for (;;) {
@@ -174,7 +174,7 @@ static int gather_conditions(struct cqli_run *run)
 
 static int gather_item(struct cqli_run *run)
 {
-    if (run->looks)
+    if (run->is_first_pass)
         return cqli_update_build_footprint(&run->update, &run->mutations);
     int rc = run->update.m->if_kind == CQLI_IF_NONE ? BASE_OK : gather_conditions(run);
     if (rc != BASE_OK)
@@ -194,7 +194,7 @@ static int gather_item(struct cqli_run *run)
     return BASE_OK;
 }
 
-static enum cql_answer run_items(struct cqli_run *run, int *rc)
+static enum cql_progress run_items(struct cqli_run *run, int *rc)
 {
     *rc = BASE_OK;
     for (;;) {
@@ -225,11 +225,11 @@ static enum cql_answer run_items(struct cqli_run *run, int *rc)
 
 /* Writing. */
 
-static enum cql_answer finish_write(struct cqli_run *run)
+static enum cql_progress finish_write(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
     const struct cql_write *write = &run->write;
-    base_shared_release(write->what.bytes);
+    base_shared_release(write->spec.bytes);
     exec->rc = write->rc;
     exec->outcome = write->outcome;
     if (run->deferred_err && write->rc == BASE_OK) {
@@ -285,7 +285,7 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
 }
 
 /* Encodes the collected mutations and conditions and issues the write. */
-static enum cql_answer write_all(struct cqli_run *run)
+static enum cql_progress write_all(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
     struct cql_write *write = &run->write;
@@ -304,7 +304,7 @@ static enum cql_answer write_all(struct cqli_run *run)
         base_buf_fini(&bytes);
         return CQL_DONE;
     }
-    write->what = (struct base_write){
+    write->spec = (struct base_write){
         .mutations = base_buf_view(&bytes),
         .mutation_count = count,
         .condition = conditions,
@@ -317,7 +317,7 @@ static enum cql_answer write_all(struct cqli_run *run)
         .logged = run->is_batch && run->kind == CQL_BATCH_LOGGED && !run->conditional &&
                   run->mutations.partitions.count > 1,
     };
-    write->what.bytes = base_buf_share(&bytes);
+    write->spec.bytes = base_buf_share(&bytes);
     write->table = run->mutations.first->table;
     write->ready = write_ready;
     write->rc = BASE_OK;
@@ -329,13 +329,13 @@ static enum cql_answer write_all(struct cqli_run *run)
     run->stage = CQLI_RUN_WRITING;
     if (exec->tracing)
         exec->ports->ops->trace(exec->ports, "Sending %zu mutation%s of %zu bytes to replicas",
-                                count, count == 1 ? "" : "s", write->what.mutations.len);
+                                count, count == 1 ? "" : "s", write->spec.mutations.len);
     if (exec->ports->ops->write(exec->ports, write) == CQL_PENDING)
         return CQL_PENDING;
     return finish_write(run);
 }
 
-static enum cql_answer continue_run(struct cqli_run *run)
+static enum cql_progress continue_run(struct cqli_run *run)
 {
     int rc;
     if (run_items(run, &rc) == CQL_PENDING)
@@ -410,9 +410,9 @@ static int begin_timestamp(struct cqli_run *run, const struct cqli_expr *timesta
     return BASE_OK;
 }
 
-static enum cql_answer start(struct cqli_run *run, struct cql_exec *exec,
-                             const struct cqli_item *items, size_t count, bool is_batch,
-                             enum cql_batch_kind kind, const struct cqli_expr *timestamp)
+static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
+                               const struct cqli_item *items, size_t count, bool is_batch,
+                               enum cql_batch_kind kind, const struct cqli_expr *timestamp)
 {
     run->exec = exec;
     run->items = items;
@@ -427,7 +427,7 @@ static enum cql_answer start(struct cqli_run *run, struct cql_exec *exec,
     run->mutations = (struct cqli_mutations){.arena = exec->arena,
                                              .partitions.arena = exec->arena,
                                              .err = &exec->err,
-                                             .keep_empty = run->conditional || run->looks};
+                                             .keep_empty = run->conditional || run->is_first_pass};
     exec->result.kind = CQL_RESULT_VOID;
     exec->rc = check_levels(run);
     if (exec->rc == BASE_OK && is_batch)
@@ -451,17 +451,17 @@ static struct cqli_run *new_run(struct cql_exec *exec)
     return run;
 }
 
-enum cql_answer cqli_run_start(struct cql_exec *exec, const struct cqli_item *items, size_t count,
-                               bool is_batch, enum cql_batch_kind kind,
-                               const struct cqli_expr *timestamp)
+enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *items, size_t count,
+                                 bool is_batch, enum cql_batch_kind kind,
+                                 const struct cqli_expr *timestamp)
 {
     struct cqli_run *run = new_run(exec);
     return run ? start(run, exec, items, count, is_batch, kind, timestamp) : CQL_DONE;
 }
 
-static enum cql_answer start_in_transaction(struct cql_exec *exec,
-                                            const struct cql_prepared *changes, size_t count,
-                                            struct cqli_place *places, bool looks)
+static enum cql_progress start_in_transaction(struct cql_exec *exec,
+                                              const struct cql_prepared *changes, size_t count,
+                                              struct cqli_place *places, bool is_first_pass)
 {
     struct cqli_run *run = new_run(exec);
     struct cqli_item *items = base_arena_alloc(exec->arena, (count + 1) * sizeof *items);
@@ -471,26 +471,26 @@ static enum cql_answer start_in_transaction(struct cql_exec *exec,
     }
     for (size_t i = 0; i < count; i++)
         items[i] = (struct cqli_item){changes[i].modify, exec->values, exec->value_count};
-    run->looks = looks;
+    run->is_first_pass = is_first_pass;
     run->places = places;
     return start(run, exec, items, count, false, CQL_BATCH_UNLOGGED, NULL);
 }
 
-enum cql_answer cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
-                                       size_t count, struct cqli_place **places)
+enum cql_progress cqli_modify_first_pass(struct cql_exec *exec, const struct cql_prepared *changes,
+                                         size_t count, struct cqli_place **places)
 {
     *places = base_arena_zalloc(exec->arena, (count + 1) * sizeof **places);
     return start_in_transaction(exec, changes, count, *places, true);
 }
 
-enum cql_answer cqli_modify_run_in_transaction(struct cql_exec *exec,
-                                               const struct cql_prepared *changes, size_t count,
-                                               struct cqli_place *places)
+enum cql_progress cqli_modify_run_in_transaction(struct cql_exec *exec,
+                                                 const struct cql_prepared *changes, size_t count,
+                                                 struct cqli_place *places)
 {
     return start_in_transaction(exec, changes, count, places, false);
 }
 
-enum cql_answer cqli_modify_start(struct cql_exec *exec)
+enum cql_progress cqli_modify_start(struct cql_exec *exec)
 {
     const struct cqli_modify *m = exec->prepared->modify;
     size_t count = m->kind == CQL_BATCH ? m->child_count : 1;

@@ -87,7 +87,7 @@ static void describe_step(struct cqli_select_run *run, size_t step, struct base_
     }
 }
 
-static enum cql_answer drive(struct cqli_select_run *run);
+static enum cql_progress drive(struct cqli_select_run *run);
 static void ready(struct cql_read *read)
 {
     struct cqli_select_slot *slot = read->ctx;
@@ -365,7 +365,7 @@ static int take_row(struct cqli_select_run *run, struct cqli_select_slot *slot,
     return rc;
 }
 
-static enum cql_answer drive(struct cqli_select_run *run)
+static enum cql_progress drive(struct cqli_select_run *run)
 {
     enum verdict verdict = KEEP_READING;
     int rc = BASE_OK;
@@ -388,7 +388,7 @@ static enum cql_answer drive(struct cqli_select_run *run)
 
 /* Start and cancellation. */
 
-enum cql_answer cqli_select_start(struct cql_exec *exec)
+enum cql_progress cqli_select_start(struct cql_exec *exec)
 {
     const struct cqli_select *select = exec->prepared->select;
     struct cqli_select_run *run = base_arena_alloc(exec->arena, sizeof *run);

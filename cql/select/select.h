@@ -17,7 +17,7 @@ bool cqli_select_has_one_row(const struct cqli_select *select);
 
 /* Executes exec->prepared, with the same contract as cql_exec_start(). After CQL_PENDING, the
  * execution ends by calling cqli_exec_finish(). */
-enum cql_answer cqli_select_start(struct cql_exec *exec);
+enum cql_progress cqli_select_start(struct cql_exec *exec);
 /* Cancels a pending execution and closes its reads. Always returns true. */
 bool cqli_select_cancel(struct cql_exec *exec);
 

@@ -38,11 +38,11 @@ static int run_select(struct cqli_transaction_run *run, size_t i, const struct c
                       struct cql_exec *exec, struct base_err *err)
 {
     run->inner.next_read = run->first_reads[i];
-    *exec = cqli_inner_exec(&run->inner, &let->select, run->values, run->said->value_count);
-    exec->may_grow = let == run->said->result && run->exec->may_grow ? may_grow : NULL;
+    *exec = cqli_inner_exec(&run->inner, &let->select, run->values, run->statement->value_count);
+    exec->may_grow = let == run->statement->result && run->exec->may_grow ? may_grow : NULL;
     cql_result_init(&exec->result, run->exec->result.rows.len_max);
-    enum cql_answer answer = cqli_select_start(exec);
-    BASE_ASSERT(answer == CQL_DONE);
+    enum cql_progress progress = cqli_select_start(exec);
+    BASE_ASSERT(progress == CQL_DONE);
     if (exec->rc != BASE_OK)
         base_err_copy(err, &exec->err);
     return exec->rc;
@@ -51,7 +51,7 @@ static int run_select(struct cqli_transaction_run *run, size_t i, const struct c
 /* Runs LET `i` and stores its column values, which are all null if there is no row. */
 static int evaluate_let(struct cqli_transaction_run *run, size_t i, struct base_err *err)
 {
-    const struct cqli_let *let = &run->said->lets[i];
+    const struct cqli_let *let = &run->statement->lets[i];
     struct cql_value *to = &run->values[let->first];
     struct cql_exec exec;
     struct base_slice row = {0};
@@ -87,10 +87,10 @@ static int put_references(struct cqli_transaction_run *run, struct cqli_eval *ev
 {
     struct cql_result *result = &run->exec->result;
     int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < run->said->reference_count; i++) {
+    for (size_t i = 0; rc == BASE_OK && i < run->statement->reference_count; i++) {
         struct cql_value value;
         uint8_t len[4];
-        rc = cqli_expr_eval(run->said->references[i], eval, &value);
+        rc = cqli_expr_eval(run->statement->references[i], eval, &value);
         if (rc != BASE_OK)
             return rc;
         base_put_be32(len, value.state == CQL_VALUE_SET ? (uint32_t)value.bytes.len : UINT32_MAX);
@@ -106,14 +106,14 @@ static int put_references(struct cqli_transaction_run *run, struct cqli_eval *ev
 
 static int make_result(struct cqli_transaction_run *run, struct cqli_eval *eval)
 {
-    const struct cqli_transaction *said = run->said;
+    const struct cqli_transaction *statement = run->statement;
     struct cql_result *result = &run->exec->result;
-    if (!said->result && !said->reference_count)
+    if (!statement->result && !statement->reference_count)
         return BASE_OK;
-    if (said->result) {
+    if (statement->result) {
         struct cql_exec exec;
         cql_result_fini(result);
-        int rc = run_select(run, said->let_count, said->result, &exec, eval->err);
+        int rc = run_select(run, statement->let_count, statement->result, &exec, eval->err);
         *result = exec.result;
         return rc;
     }
@@ -151,7 +151,7 @@ static int evaluate_test(struct cqli_transaction_run *run, const struct cqli_tes
 {
     struct cql_value left, right;
     if (test->row) {
-        *holds = run->has_row[test->row - run->said->lets] != test->negated;
+        *holds = run->has_row[test->row - run->statement->lets] != test->negated;
         return BASE_OK;
     }
     int rc = cqli_expr_eval(test->left, eval, &left);
@@ -182,13 +182,13 @@ static int evaluate_test(struct cqli_transaction_run *run, const struct cqli_tes
 
 static int make_mutations(struct cqli_transaction_run *run, struct base_err *err)
 {
-    const struct cqli_transaction *said = run->said;
-    run->inner.next_read = run->first_reads[said->let_count + 1];
+    const struct cqli_transaction *statement = run->statement;
+    run->inner.next_read = run->first_reads[statement->let_count + 1];
     struct cql_exec exec =
-        cqli_inner_exec(&run->inner, run->exec->prepared, run->values, said->value_count);
-    enum cql_answer answer =
-        cqli_modify_run_in_transaction(&exec, said->changes, said->change_count, run->places);
-    BASE_ASSERT(answer == CQL_DONE);
+        cqli_inner_exec(&run->inner, run->exec->prepared, run->values, statement->value_count);
+    enum cql_progress progress = cqli_modify_run_in_transaction(
+        &exec, statement->changes, statement->change_count, run->places);
+    BASE_ASSERT(progress == CQL_DONE);
     if (exec.rc != BASE_OK)
         base_err_copy(err, &exec.err);
     return exec.rc;
@@ -197,10 +197,10 @@ static int make_mutations(struct cqli_transaction_run *run, struct base_err *err
 int cqli_transaction_decide(struct base_transaction *t, struct base_err *err)
 {
     struct cqli_transaction_run *run = t->ctx;
-    const struct cqli_transaction *said = run->said;
+    const struct cqli_transaction *statement = run->statement;
     struct cqli_eval eval = {.arena = &run->arena,
                              .values = run->values,
-                             .value_count = said->value_count,
+                             .value_count = statement->value_count,
                              .ports = &run->inner.ports,
                              .now_us = run->exec->now_s * 1000000,
                              .err = err};
@@ -208,16 +208,16 @@ int cqli_transaction_decide(struct base_transaction *t, struct base_err *err)
     int rc = BASE_OK;
     base_arena_reset(&run->arena);
     run->inner.arena = &run->arena;
-    run->inner.looks = false;
+    run->inner.is_first_pass = false;
     run->inner.mutations = (struct base_slice){0};
     run->inner.mutation_count = 0;
-    for (size_t i = 0; rc == BASE_OK && i < said->let_count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < statement->let_count; i++)
         rc = evaluate_let(run, i, err);
     if (rc == BASE_OK)
         rc = make_result(run, &eval);
-    for (size_t i = 0; rc == BASE_OK && holds && i < said->test_count; i++)
-        rc = evaluate_test(run, &said->tests[i], &eval, &holds);
-    if (rc == BASE_OK && holds && said->change_count)
+    for (size_t i = 0; rc == BASE_OK && holds && i < statement->test_count; i++)
+        rc = evaluate_test(run, &statement->tests[i], &eval, &holds);
+    if (rc == BASE_OK && holds && statement->change_count)
         rc = make_mutations(run, err);
     t->mutations = run->inner.mutations;
     t->mutation_count = rc == BASE_OK ? run->inner.mutation_count : 0;

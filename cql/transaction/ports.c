@@ -53,12 +53,12 @@ static int take_rows(struct cqli_inner *inner, struct cql_read *read)
     return BASE_OK;
 }
 
-static enum cql_answer read_next(struct cql_ports *ports, struct cql_read *read)
+static enum cql_progress read_next(struct cql_ports *ports, struct cql_read *read)
 {
     struct cqli_inner *inner = inner_of(ports);
     read->row = (struct base_live_row){0};
     read->rc = BASE_OK;
-    if (inner->looks)
+    if (inner->is_first_pass)
         read->rc = note_read(inner, read, &read->err);
     else if (!read->state)
         read->rc = take_rows(inner, read);
@@ -77,14 +77,14 @@ static void read_close(struct cql_ports *ports, struct cql_read *read)
 
 /* The write. */
 
-static enum cql_answer keep_write(struct cql_ports *ports, struct cql_write *write)
+static enum cql_progress keep_write(struct cql_ports *ports, struct cql_write *write)
 {
     struct cqli_inner *inner = inner_of(ports);
-    write->rc = base_arena_copy(inner->arena, write->what.mutations, &inner->mutations);
+    write->rc = base_arena_copy(inner->arena, write->spec.mutations, &inner->mutations);
     if (write->rc != BASE_OK)
         write->rc = base_err_no_memory(&write->err, NULL);
     else
-        inner->mutation_count = write->what.mutation_count;
+        inner->mutation_count = write->spec.mutation_count;
     return CQL_DONE;
 }
 

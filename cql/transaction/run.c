@@ -26,10 +26,10 @@ static int out_of_memory(struct cqli_transaction_run *run)
 static int first_pass_select(struct cqli_transaction_run *run, const struct cqli_let *let)
 {
     struct cql_exec exec =
-        cqli_inner_exec(&run->inner, &let->select, run->values, run->said->value_count);
+        cqli_inner_exec(&run->inner, &let->select, run->values, run->statement->value_count);
     cql_result_init(&exec.result, run->exec->result.rows.len_max);
-    enum cql_answer answer = cqli_select_start(&exec);
-    BASE_ASSERT(answer == CQL_DONE);
+    enum cql_progress progress = cqli_select_start(&exec);
+    BASE_ASSERT(progress == CQL_DONE);
     cql_result_fini(&exec.result);
     if (exec.rc != BASE_OK)
         run->exec->err = exec.err;
@@ -39,10 +39,10 @@ static int first_pass_select(struct cqli_transaction_run *run, const struct cqli
 static int first_pass_changes(struct cqli_transaction_run *run)
 {
     struct cql_exec exec =
-        cqli_inner_exec(&run->inner, run->exec->prepared, run->values, run->said->value_count);
-    enum cql_answer answer =
-        cqli_modify_first_pass(&exec, run->said->changes, run->said->change_count, &run->places);
-    BASE_ASSERT(answer == CQL_DONE);
+        cqli_inner_exec(&run->inner, run->exec->prepared, run->values, run->statement->value_count);
+    enum cql_progress progress = cqli_modify_first_pass(&exec, run->statement->changes,
+                                                        run->statement->change_count, &run->places);
+    BASE_ASSERT(progress == CQL_DONE);
     if (exec.rc != BASE_OK)
         run->exec->err = exec.err;
     return exec.rc;
@@ -50,22 +50,22 @@ static int first_pass_changes(struct cqli_transaction_run *run)
 
 static int run_first_pass(struct cqli_transaction_run *run)
 {
-    const struct cqli_transaction *said = run->said;
+    const struct cqli_transaction *statement = run->statement;
     size_t i = 0;
     int rc = BASE_OK;
-    run->inner.looks = true;
+    run->inner.is_first_pass = true;
     run->inner.arena = run->exec->arena;
-    for (; rc == BASE_OK && i < said->let_count; i++) {
+    for (; rc == BASE_OK && i < statement->let_count; i++) {
         run->first_reads[i] = run->inner.read_count;
-        rc = first_pass_select(run, &said->lets[i]);
+        rc = first_pass_select(run, &statement->lets[i]);
     }
     if (rc != BASE_OK)
         return rc;
     run->first_reads[i++] = run->inner.read_count;
-    if (said->result)
-        rc = first_pass_select(run, said->result);
+    if (statement->result)
+        rc = first_pass_select(run, statement->result);
     run->first_reads[i] = run->inner.read_count;
-    return rc == BASE_OK && said->change_count ? first_pass_changes(run) : rc;
+    return rc == BASE_OK && statement->change_count ? first_pass_changes(run) : rc;
 }
 
 /* Collects the distinct partitions that the transaction reads or may write. Fails with INVALID if
@@ -73,7 +73,7 @@ static int run_first_pass(struct cqli_transaction_run *run)
 
 static int gather_partitions(struct cqli_transaction_run *run)
 {
-    struct base_transaction *what = &run->port.what;
+    struct base_transaction *spec = &run->port.spec;
     struct base_reader in = base_reader(run->inner.mutations);
     struct base_mutation m;
     size_t count = run->inner.read_count + run->inner.mutation_count, n = 0;
@@ -87,13 +87,13 @@ static int gather_partitions(struct cqli_transaction_run *run)
     while (n < count && base_mutation_decode(&in, &m))
         all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
     BASE_ASSERT(n == count); /* the mutations were encoded locally */
-    what->partitions = all;
-    what->partition_count = base_transaction_unique(all, n);
-    return what->partition_count <= BASE_TRANSACTION_PARTITIONS_MAX
+    spec->partitions = all;
+    spec->partition_count = base_transaction_unique(all, n);
+    return spec->partition_count <= BASE_TRANSACTION_PARTITIONS_MAX
                ? BASE_OK
                : base_err_set(&run->exec->err, BASE_E_INVALID,
                               "transaction accesses too many partitions: %zu (limit %d)",
-                              what->partition_count, BASE_TRANSACTION_PARTITIONS_MAX);
+                              spec->partition_count, BASE_TRANSACTION_PARTITIONS_MAX);
 }
 
 /* Calling the `transact` port. */
@@ -118,23 +118,23 @@ static void ready(struct cql_transaction *port)
     cqli_exec_finish(run->exec);
 }
 
-static enum cql_answer submit_transaction(struct cqli_transaction_run *run)
+static enum cql_progress submit_transaction(struct cqli_transaction_run *run)
 {
     struct cql_ports *ports = run->exec->ports;
-    run->port.what.reads = run->inner.reads;
-    run->port.what.read_count = run->inner.read_count;
-    run->port.what.footprint = run->inner.mutations;
-    run->port.what.footprint_lacks_cells = true;
+    run->port.spec.reads = run->inner.reads;
+    run->port.spec.read_count = run->inner.read_count;
+    run->port.spec.footprint = run->inner.mutations;
+    run->port.spec.footprint_lacks_cells = true;
     run->port.written_count = run->inner.mutation_count;
-    run->port.what.decide = cqli_transaction_decide;
-    run->port.what.ctx = run;
+    run->port.spec.decide = cqli_transaction_decide;
+    run->port.spec.ctx = run;
     run->port.ready = ready;
     run->port.ctx = run;
     base_arena_init(&run->arena);
     if (run->exec->tracing)
         ports->ops->trace(ports, "Beginning a transaction over %zu partition%s",
-                          run->port.what.partition_count,
-                          run->port.what.partition_count == 1 ? "" : "s");
+                          run->port.spec.partition_count,
+                          run->port.spec.partition_count == 1 ? "" : "s");
     if (ports->ops->transact(ports, &run->port) == CQL_PENDING)
         return CQL_PENDING;
     collect_outcome(run);
@@ -146,10 +146,10 @@ static enum cql_answer submit_transaction(struct cqli_transaction_run *run)
 static int begin(struct cqli_transaction_run *run)
 {
     struct cql_exec *exec = run->exec;
-    const struct cqli_transaction *said = run->said;
-    run->values = base_arena_alloc(exec->arena, (said->value_count + 1) * sizeof *run->values);
-    run->first_reads = base_arena_alloc(exec->arena, (said->let_count + 2) * sizeof(size_t));
-    run->has_row = base_arena_zalloc(exec->arena, said->let_count + 1);
+    const struct cqli_transaction *statement = run->statement;
+    run->values = base_arena_alloc(exec->arena, (statement->value_count + 1) * sizeof *run->values);
+    run->first_reads = base_arena_alloc(exec->arena, (statement->let_count + 2) * sizeof(size_t));
+    run->has_row = base_arena_zalloc(exec->arena, statement->let_count + 1);
     if (!run->values || !run->first_reads || !run->has_row)
         return out_of_memory(run);
     if (!exec->ports->ops->transact)
@@ -157,7 +157,7 @@ static int begin(struct cqli_transaction_run *run)
                             "transactions are not supported in this context");
     if (exec->value_count)
         memcpy(run->values, exec->values, exec->value_count * sizeof *run->values);
-    for (size_t i = exec->value_count; i < said->value_count; i++)
+    for (size_t i = exec->value_count; i < statement->value_count; i++)
         run->values[i] = (struct cql_value){.state = CQL_VALUE_NULL};
     if (!exec->now_s) /* all passes must use the same time */
         exec->now_s = exec->ports->ops->now_us(exec->ports) / 1000000;
@@ -166,7 +166,7 @@ static int begin(struct cqli_transaction_run *run)
     return rc == BASE_OK ? gather_partitions(run) : rc;
 }
 
-enum cql_answer cqli_transaction_start(struct cql_exec *exec)
+enum cql_progress cqli_transaction_start(struct cql_exec *exec)
 {
     struct cqli_transaction_run *run = base_arena_zalloc(exec->arena, sizeof *run);
     exec->state = run;
@@ -175,7 +175,7 @@ enum cql_answer cqli_transaction_start(struct cql_exec *exec)
         return CQL_DONE;
     }
     run->exec = exec;
-    run->said = exec->prepared->transaction;
+    run->statement = exec->prepared->transaction;
     exec->result.kind = CQL_RESULT_VOID;
     exec->rc = begin(run);
     return exec->rc == BASE_OK ? submit_transaction(run) : CQL_DONE;

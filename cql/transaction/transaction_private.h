@@ -67,7 +67,7 @@ const struct cqli_let *cqli_let_of(const struct cqli_transaction *t, const struc
 struct cqli_inner {
     struct cql_ports ports;
     struct cql_exec *exec; /* the enclosing transaction's execution */
-    bool looks;
+    bool is_first_pass;
     struct base_arena *arena; /* for allocations of the current pass */
     struct base_transaction_read *reads;
     size_t read_count, next_read;
@@ -82,7 +82,7 @@ struct cql_exec cqli_inner_exec(struct cqli_inner *inner, const struct cql_prepa
 
 struct cqli_transaction_run {
     struct cql_exec *exec;
-    const struct cqli_transaction *said;
+    const struct cqli_transaction *statement;
     struct cqli_inner inner;
     /* Index in inner.reads of the first read of each LET, then of the result's SELECT, then of the
      * modifications. */

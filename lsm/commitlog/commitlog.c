@@ -84,7 +84,7 @@ void lsmi_segment_head(struct base_slice bytes, struct lsm_records_head *out)
                                      .number = id,
                                      .salt = salt,
                                      .seed = lsmi_segment_seed(id, salt),
-                                     .is_damaged = base_get_le64(bytes.data + 40) !=
+                                     .is_corrupt = base_get_le64(bytes.data + 40) !=
                                                    base_checksum(bytes.data, 40)};
 }
 
@@ -266,7 +266,7 @@ static uint64_t next_size(const struct lsmi_log *log)
 
 /* Returns true if the newest segment is open and has space for a record of `size` bytes and an END
  * record. */
-static bool segment_has_room(const struct lsmi_log *log, uint64_t size)
+static bool segment_has_space(const struct lsmi_log *log, uint64_t size)
 {
     return log->newest && log->newest->file &&
            log->offset + size + LSMI_RECORD_HEADER <= log->newest->size;
@@ -278,7 +278,7 @@ static int segment_ensure(struct lsmi_log *log, uint64_t size, struct base_err *
 {
     /* Recheck after each wait, since another writer may have switched segments. */
     for (;; pthread_cond_wait(&log->changed, &log->lock)) {
-        if (segment_has_room(log, size))
+        if (segment_has_space(log, size))
             return BASE_OK;
         if (!log->preparing)
             break;
@@ -376,7 +376,7 @@ bool lsmi_log_has_space(struct lsmi_log *log, size_t size_bytes)
     if (pthread_mutex_trylock(&log->lock) != 0)
         return false;
     bool has_space =
-        segment_has_room(log, lsmi_record_size(size_bytes)) && log->cause.code == BASE_OK;
+        segment_has_space(log, lsmi_record_size(size_bytes)) && log->cause.code == BASE_OK;
     pthread_mutex_unlock(&log->lock);
     return has_space;
 }

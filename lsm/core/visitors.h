@@ -18,14 +18,14 @@ struct lsm_records_head {
     uint32_t version, first; /* `first` is the offset of the first record */
     uint64_t number;         /* segment id or manifest number; 0 if unknown */
     uint64_t salt, seed;     /* `seed` is the seed of the record checksums */
-    bool is_damaged;         /* checksum mismatch; the other fields are unreliable */
+    bool is_corrupt;         /* checksum mismatch; the other fields are unreliable */
 };
 struct lsm_records_visitor {
     int (*head)(void *ctx, const struct lsm_records_head *head);
     int (*record)(void *ctx, uint64_t offset, const struct lsm_record *record);
     /* Called for a range without a valid record. It is corrupt if a later record shows that it had
      * been synced. Otherwise it is unused space or a write torn by a crash. */
-    int (*gap)(void *ctx, uint64_t offset, uint64_t len, bool is_damaged);
+    int (*gap)(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt);
     void *ctx;
 };
 

@@ -152,8 +152,8 @@ static int component_failed(struct by_term *c, struct input *in, int rc, struct 
 {
     if (rc != BASE_E_CORRUPT)
         return rc;
-    if (c->config.damaged)
-        c->config.damaged(c->config.ctx, in->sst, in->component);
+    if (c->config.on_corrupt)
+        c->config.on_corrupt(c->config.ctx, in->sst, in->component);
     base_err_clear(err);
     return c->config.built_only ? BASE_OK : scan_open(c, in, NULL, NULL, in->sst, err);
 }

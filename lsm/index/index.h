@@ -129,7 +129,7 @@ struct lsmi_term_config {
     /* Restricts the row keys to the command's partition, or to its token range and `start_pkey`. */
     const struct base_read *cmd;
     /* Called when a component turns out to be corrupt. */
-    void (*damaged)(void *ctx, struct lsm_sstable *sst, const struct lsm_sstable *component);
+    void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, const struct lsm_sstable *component);
     void *ctx;
     bool built_only; /* skip memtables and SSTables that lack the index; used for estimates */
 };

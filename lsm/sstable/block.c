@@ -375,9 +375,9 @@ int lsmi_index_compare(const struct lsmi_block *b, uint32_t i, struct base_slice
     int c = cut_prefix(b->prefix, key, &suffix);
     if (c)
         return -c;
-    uint32_t mine = load_head(&b->keys, i), theirs = lsmi_head(suffix);
-    return mine != theirs ? (mine > theirs) - (mine < theirs)
-                          : compare_suffix(b, &b->keys, i, suffix);
+    uint32_t mine = load_head(&b->keys, i), other_head = lsmi_head(suffix);
+    return mine != other_head ? (mine > other_head) - (mine < other_head)
+                              : compare_suffix(b, &b->keys, i, suffix);
 }
 
 void lsmi_index_child(const struct lsmi_block *b, uint32_t i, uint64_t *offset, uint32_t *frame_len)

@@ -79,12 +79,12 @@ static int check_all_wanted(struct lsmi_runs_in *in, const struct lsmi_block *b,
 
 static int reserve_ckey(struct lsmi_runs_in *in, const struct lsmi_block *b)
 {
-    size_t room = lsmi_block_key_capacity(b);
-    if (room <= in->ckey_cap)
+    size_t required_size = lsmi_block_key_capacity(b);
+    if (required_size <= in->ckey_cap)
         return BASE_OK;
     free(in->ckey);
-    in->ckey = malloc(room);
-    in->ckey_cap = in->ckey ? room : 0;
+    in->ckey = malloc(required_size);
+    in->ckey_cap = in->ckey ? required_size : 0;
     return in->ckey ? BASE_OK : BASE_E_NOMEM;
 }
 

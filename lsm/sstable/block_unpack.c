@@ -282,8 +282,9 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
                extra_len = lsmi_column_get(&extra_lens, i);
         put_offset(u, u->offsets, i, at);
         /* The part of a key that is in the prefix needs no space here, and none may be left. */
-        size_t key_room = key_len + 10 > prefix_len ? key_len + 10 - prefix_len : 0;
-        if (ckey_len > BASE_CKEY_LEN_MAX || !has_capacity(u, at, key_room + ckey_len + extra_len))
+        size_t key_capacity = key_len + 10 > prefix_len ? key_len + 10 - prefix_len : 0;
+        if (ckey_len > BASE_CKEY_LEN_MAX ||
+            !has_capacity(u, at, key_capacity + ckey_len + extra_len))
             return false;
         at = quick ? put_token_key(at, head, pkeys, key_len, prefix_len, extra_len > 0)
                    : put_key(at, head, whole_key(u->form, pkeys, key_len, scratch), prefix_len,

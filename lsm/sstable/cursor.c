@@ -21,8 +21,8 @@ enum {
 
 int lsmi_cursor_grow_key(struct lsmi_sst_cursor *c)
 {
-    size_t room = lsmi_block_key_capacity(c->data),
-           cap = room < KEY_CAPACITY_MIN ? KEY_CAPACITY_MIN : room;
+    size_t required_size = lsmi_block_key_capacity(c->data),
+           cap = required_size < KEY_CAPACITY_MIN ? KEY_CAPACITY_MIN : required_size;
     uint8_t *ckey = malloc(cap);
     if (!ckey)
         return BASE_E_NOMEM;

@@ -216,9 +216,9 @@ static int check_data_block(struct verify *v, struct base_err *err)
     const struct lsmi_block *b = c->data;
     if (b->offset != v->data_end)
         return fail_corrupt_block(v, "unexpected gap before the block", err);
-    int room = lsmi_cursor_reserve_key(c);
-    if (room)
-        return no_memory(v, room, err);
+    int reserve_rc = lsmi_cursor_reserve_key(c);
+    if (reserve_rc)
+        return no_memory(v, reserve_rc, err);
     v->data_end = b->offset + b->frame_len;
     v->found.block_count++;
     v->found.data_bytes_uncompressed += b->size;

@@ -159,7 +159,7 @@ static size_t on_hello_body(char *data, size_t one, size_t len, void *ctx)
 {
     (void)one;
     struct neti_peer *peer = ctx;
-    return base_buf_put(&peer->answer, data, len) == BASE_OK ? len : 0;
+    return base_buf_put(&peer->response_body, data, len) == BASE_OK ? len : 0;
 }
 
 static void hello_failed(struct neti_peer *peer, const struct base_err *err)
@@ -179,10 +179,11 @@ static void hello_failed(struct neti_peer *peer, const struct base_err *err)
 static int refused_hello(const struct neti_peer *peer, long status, struct base_err *err)
 {
     char text[ERROR_TEXT_MAX + 1];
-    size_t len = peer->answer.len < ERROR_TEXT_MAX ? peer->answer.len : ERROR_TEXT_MAX;
+    size_t len =
+        peer->response_body.len < ERROR_TEXT_MAX ? peer->response_body.len : ERROR_TEXT_MAX;
     for (size_t i = 0; i < len; i++)
-        text[i] = peer->answer.data[i] >= 0x20 && peer->answer.data[i] < 0x7f
-                      ? (char)peer->answer.data[i]
+        text[i] = peer->response_body.data[i] >= 0x20 && peer->response_body.data[i] < 0x7f
+                      ? (char)peer->response_body.data[i]
                       : ' ';
     text[len] = 0;
     return base_err_set(err, peer->rejected ? BASE_E_UNAUTHORIZED : BASE_E_IO,
@@ -208,9 +209,9 @@ static void on_hello_done(struct neti_transfer *transfer, CURLcode code)
     else if (status != 200)
         rc = refused_hello(peer, status, &err);
     else
-        rc = neti_hello_end(&peer->hello, &internode->config, base_buf_view(&peer->answer),
+        rc = neti_hello_end(&peer->hello, &internode->config, base_buf_view(&peer->response_body),
                             &session, &err);
-    base_buf_fini(&peer->answer);
+    base_buf_fini(&peer->response_body);
     if (rc != BASE_OK) {
         hello_failed(peer, &err);
         return;
@@ -265,7 +266,7 @@ static void start_handshake(struct neti_peer *peer)
     curl_easy_setopt(peer->transfer.easy, CURLOPT_POSTFIELDSIZE, (long)peer->hello.request_len);
     curl_easy_setopt(peer->transfer.easy, CURLOPT_POSTFIELDS, peer->hello.request);
     peer->message[0] = 0;
-    base_buf_reset(&peer->answer);
+    base_buf_reset(&peer->response_body);
     internode->stats.hellos++;
     rc = neti_transfer_start(internode->http, &peer->transfer);
     if (rc != BASE_OK)
@@ -402,7 +403,7 @@ static void peer_free(struct neti_peer *peer)
         curl_easy_cleanup(peer->transfer.easy);
     neti_hello_erase_credential(&peer->hello);
     neti_session_release(peer->session);
-    base_buf_fini(&peer->answer);
+    base_buf_fini(&peer->response_body);
     curl_slist_free_all(peer->headers);
     free(peer->address);
     free(peer->hello_url);
@@ -475,7 +476,7 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
 {
     peer->internode = internode;
     peer->transfer.done = on_hello_done;
-    base_buf_init(&peer->answer, NETI_HELLO_SIZE_MAX);
+    base_buf_init(&peer->response_body, NETI_HELLO_SIZE_MAX);
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         peer->lanes[i].peer = peer;
         peer->lanes[i].number = i;

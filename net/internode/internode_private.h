@@ -87,7 +87,7 @@ BASE_MUST int neti_hello_begin(struct neti_hello *hello, const struct net_intern
 /* Verifies the body of the server's response and creates the session. Returns UNAUTHORIZED, CORRUPT
  * or VERSION on failure. Always erases the credential. */
 BASE_MUST int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *config,
-                             struct base_slice answer, struct neti_session **out,
+                             struct base_slice response_body, struct neti_session **out,
                              struct base_err *err);
 void neti_hello_erase_credential(struct neti_hello *hello); /* erases the credential */
 
@@ -105,11 +105,11 @@ void neti_sessions_init(struct neti_sessions *sessions);
 /* Ends all sessions. The table remains usable. */
 void neti_sessions_fini(struct neti_sessions *sessions);
 /* Verifies a handshake request, creates an unproven session and writes the response body to
- * `answer`. `certified` is true if the client presented a verified certificate. */
-BASE_MUST int neti_hello_answer(struct neti_sessions *sessions,
-                                const struct net_internode_config *config, bool certified,
-                                struct base_slice request, uint64_t now_ns, struct base_buf *answer,
-                                struct base_err *err);
+ * `response_body`. `certified` is true if the client presented a verified certificate. */
+BASE_MUST int neti_hello_respond(struct neti_sessions *sessions,
+                                 const struct net_internode_config *config, bool certified,
+                                 struct base_slice request, uint64_t now_ns,
+                                 struct base_buf *response_body, struct base_err *err);
 /* Expires idle proven sessions, then returns the session with this id, or NULL. */
 struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns);
@@ -228,7 +228,7 @@ struct neti_peer {
     /* State of the handshake in progress: */
     struct neti_transfer transfer;
     struct neti_hello hello;
-    struct base_buf answer;
+    struct base_buf response_body;
     char message[CURL_ERROR_SIZE];
     struct curl_slist *headers;
     struct neti_lane lanes[NET_INTERNODE_LANES];

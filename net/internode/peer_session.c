@@ -24,7 +24,7 @@
 
 enum {
     HELLO_HEAD = 57,
-    ANSWER_LEN = 104,
+    RESPONSE_LEN = 104,
     KEY_LEN = 32,
     UMAC_KEY_LEN = 16, /* UMAC uses this prefix of a session key */
     CLUSTER_NAME_LEN_MAX = 255
@@ -34,16 +34,16 @@ enum {
 
 /* Selects the highest message version that both sides support. If there is none, returns VERSION
  * with a message that names the node to upgrade. */
-static int negotiate_version(const struct net_internode_config *config, const uint8_t *theirs,
+static int negotiate_version(const struct net_internode_config *config, const uint8_t *peer_bytes,
                              uint8_t *version, struct base_err *err)
 {
-    struct base_versions own = config->versions, peer = {theirs[2], theirs[3]};
+    struct base_versions own = config->versions, peer = {peer_bytes[2], peer_bytes[3]};
     char id[37], own_id[37];
     struct base_uuid host_id;
     *version = own.greatest < peer.greatest ? own.greatest : peer.greatest;
     if (*version >= own.least && *version >= peer.least)
         return BASE_OK;
-    memcpy(host_id.b, theirs + 8, sizeof host_id.b);
+    memcpy(host_id.b, peer_bytes + 8, sizeof host_id.b);
     base_uuid_print(host_id, id);
     base_uuid_print(config->host_id, own_id);
     return base_err_set(err, BASE_E_VERSION,
@@ -79,10 +79,11 @@ static bool derive(const struct neti_credential *credential, struct base_slice s
     return ok;
 }
 
-/* Computes the MAC of a hello or, if `answer` is not empty, of the hello followed by its
+/* Computes the MAC of a hello or, if `response_body` is not empty, of the hello followed by its
  * response. */
 static bool hello_mac(const struct neti_credential *credential, const char *label,
-                      struct base_slice hello, struct base_slice answer, uint8_t mac[NETI_MAC_LEN])
+                      struct base_slice hello, struct base_slice response_body,
+                      uint8_t mac[NETI_MAC_LEN])
 {
     uint8_t key[KEY_LEN];
     gnutls_hmac_hd_t handle;
@@ -93,22 +94,22 @@ static bool hello_mac(const struct neti_credential *credential, const char *labe
     if (!ok)
         return false;
     gnutls_hmac(handle, hello.data, hello.len);
-    if (answer.len)
-        gnutls_hmac(handle, answer.data, answer.len);
+    if (response_body.len)
+        gnutls_hmac(handle, response_body.data, response_body.len);
     gnutls_hmac_deinit(handle, mac);
     return true;
 }
 
 static bool session_keys(struct neti_session *session, const struct neti_credential *credential,
-                         struct base_slice hello, struct base_slice answer)
+                         struct base_slice hello, struct base_slice response_body)
 {
     uint8_t transcript[2 * KEY_LEN], salt[2 * NETI_NONCE_LEN], key[KEY_LEN];
     gnutls_hmac_hd_t handle = NULL;
     memcpy(salt, hello.data + 24, NETI_NONCE_LEN);
-    memcpy(salt + NETI_NONCE_LEN, answer.data + 40, NETI_NONCE_LEN);
-    bool ok =
-        gnutls_hash_fast(GNUTLS_DIG_SHA256, hello.data, hello.len, transcript) == 0 &&
-        gnutls_hash_fast(GNUTLS_DIG_SHA256, answer.data, answer.len, transcript + KEY_LEN) == 0;
+    memcpy(salt + NETI_NONCE_LEN, response_body.data + 40, NETI_NONCE_LEN);
+    bool ok = gnutls_hash_fast(GNUTLS_DIG_SHA256, hello.data, hello.len, transcript) == 0 &&
+              gnutls_hash_fast(GNUTLS_DIG_SHA256, response_body.data, response_body.len,
+                               transcript + KEY_LEN) == 0;
     for (int i = 0; ok && i < 2; i++) {
         ok = derive(credential, base_slice(salt, sizeof salt), i == 0 ? "to server" : "to client",
                     base_slice(transcript, sizeof transcript), key) &&
@@ -205,7 +206,7 @@ int neti_hello_begin(struct neti_hello *hello, const struct net_internode_config
 }
 
 int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *config,
-                   struct base_slice answer, struct neti_session **out, struct base_err *err)
+                   struct base_slice response_body, struct neti_session **out, struct base_err *err)
 {
     uint8_t mac[NETI_MAC_LEN];
     struct base_slice request = base_slice(hello->request, hello->request_len);
@@ -213,36 +214,37 @@ int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *
     uint8_t version;
     int rc = BASE_OK;
     *out = NULL;
-    if (answer.len > 0 && answer.data[0] != NETI_VERSION) {
+    if (response_body.len > 0 && response_body.data[0] != NETI_VERSION) {
         rc = base_err_set(err, BASE_E_VERSION,
                           "handshake: unsupported response version %u (expected %u)",
-                          answer.data[0], NETI_VERSION);
+                          response_body.data[0], NETI_VERSION);
         goto out;
     }
-    if (answer.len < ANSWER_LEN) {
+    if (response_body.len < RESPONSE_LEN) {
         rc = base_err_set(err, BASE_E_CORRUPT, "handshake: truncated response (%zu bytes)",
-                          answer.len);
+                          response_body.len);
         goto out;
     }
     if (!hello_mac(&hello->credential, "server", request,
-                   base_slice(answer.data, answer.len - NETI_MAC_LEN), mac) ||
-        gnutls_memcmp(mac, answer.data + answer.len - NETI_MAC_LEN, NETI_MAC_LEN) != 0) {
+                   base_slice(response_body.data, response_body.len - NETI_MAC_LEN), mac) ||
+        gnutls_memcmp(mac, response_body.data + response_body.len - NETI_MAC_LEN, NETI_MAC_LEN) !=
+            0) {
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,
                           "handshake: the response does not prove that the peer has the %s",
                           hello->credential.kind == NETI_KIND_SECRET ? "cluster secret" : "token");
         goto out;
     }
-    rc = negotiate_version(config, answer.data, &version, err);
+    rc = negotiate_version(config, response_body.data, &version, err);
     if (rc != BASE_OK)
         goto out;
     session = session_new();
-    if (!session || !session_keys(session, &hello->credential, request, answer)) {
+    if (!session || !session_keys(session, &hello->credential, request, response_body)) {
         rc = base_err_no_memory(err, "handshake");
         goto out;
     }
-    memcpy(session->id, answer.data + 24, NETI_SESSION_ID_LEN);
-    memcpy(session->peer.b, answer.data + 8, 16);
-    session->peer_generation = base_get_le32(answer.data + 4);
+    memcpy(session->id, response_body.data + 24, NETI_SESSION_ID_LEN);
+    memcpy(session->peer.b, response_body.data + 8, 16);
+    session->peer_generation = base_get_le32(response_body.data + 4);
     session->version = version;
     *out = session;
 out:
@@ -416,13 +418,13 @@ static int check_hello(const struct net_internode_config *config, bool certified
     return BASE_OK;
 }
 
-int neti_hello_answer(struct neti_sessions *sessions, const struct net_internode_config *config,
-                      bool certified, struct base_slice request, uint64_t now_ns,
-                      struct base_buf *answer, struct base_err *err)
+int neti_hello_respond(struct neti_sessions *sessions, const struct net_internode_config *config,
+                       bool certified, struct base_slice request, uint64_t now_ns,
+                       struct base_buf *response_body, struct base_err *err)
 {
     struct neti_credential credential;
     struct neti_session *session = NULL;
-    uint8_t p[ANSWER_LEN] = {NETI_VERSION, 0, config->versions.least, config->versions.greatest};
+    uint8_t p[RESPONSE_LEN] = {NETI_VERSION, 0, config->versions.least, config->versions.greatest};
     uint8_t version = 0;
     int rc = check_hello(config, certified, request, &credential, err);
     if (rc == BASE_OK)
@@ -433,16 +435,16 @@ int neti_hello_answer(struct neti_sessions *sessions, const struct net_internode
     memcpy(p + 8, config->host_id.b, 16);
     config->random->ops->fill(config->random, p + 24, NETI_SESSION_ID_LEN + NETI_NONCE_LEN);
     session = session_new();
-    rc = base_buf_put(answer, p, sizeof p);
+    rc = base_buf_put(response_body, p, sizeof p);
     if (rc == BASE_OK &&
         (!session ||
-         !hello_mac(&credential, "server", request, base_slice(p, ANSWER_LEN - NETI_MAC_LEN),
-                    answer->data + ANSWER_LEN - NETI_MAC_LEN) ||
-         !session_keys(session, &credential, request, base_buf_view(answer))))
+         !hello_mac(&credential, "server", request, base_slice(p, RESPONSE_LEN - NETI_MAC_LEN),
+                    response_body->data + RESPONSE_LEN - NETI_MAC_LEN) ||
+         !session_keys(session, &credential, request, base_buf_view(response_body))))
         rc = BASE_E_NOMEM;
     if (rc != BASE_OK) {
         neti_session_release(session);
-        base_buf_reset(answer);
+        base_buf_reset(response_body);
         rc = base_err_set(err, rc, "handshake: out of memory");
         goto out;
     }

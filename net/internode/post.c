@@ -212,14 +212,14 @@ static void on_posted(struct neti_transfer *transfer, CURLcode code)
     if (code == CURLE_OK && status == 401)
         send_again(post);
     struct neti_queue frames = post->frames;
-    bool answered = post->awaited == 0;
+    bool responded = post->awaited == 0;
     neti_queue_init(&post->frames);
     neti_post_recycle(post);
     for (struct neti_queued *q = frames.first, *next; q; q = next) {
         next = q->next;
         if (not_sent || refused)
             neti_lane_undelivered(lane, q);
-        else if (!answered)
+        else if (!responded)
             neti_lane_unanswered(lane, q);
         else
             neti_queued_free(q);
@@ -233,12 +233,12 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
 {
     struct neti_lane *lane = post->lane;
     struct net_internode *internode = lane->peer->internode;
-    static const uint8_t room[NETI_BODY_HEADER];
+    static const uint8_t header_space[NETI_BODY_HEADER];
     size_t count = 0;
     uint64_t left = lane->queue_count; /* requests sent by on_undelivered wait for the next POST */
     base_buf_reset(&post->body);
     post->awaited = 0;
-    int rc = base_buf_put(&post->body, room, sizeof room);
+    int rc = base_buf_put(&post->body, header_space, sizeof header_space);
     for (; rc == BASE_OK && left > 0 && count < FRAMES_PER_POST_MAX; left--) {
         struct neti_queued *q = lane->queue.first;
         if (count > 0 && post->body.len + NETI_FRAME_HEADER + q->message.body.len >

@@ -94,9 +94,9 @@ static void on_gone(void *ctx)
 
 static int begin_chunk(struct base_buf *chunk)
 {
-    static const uint8_t room[NETI_CHUNK_HEADER];
+    static const uint8_t space[NETI_CHUNK_HEADER];
     base_buf_reset(chunk);
-    return base_buf_put(chunk, room, sizeof room);
+    return base_buf_put(chunk, space, sizeof space);
 }
 
 static int seal(struct neti_inpost *post, unsigned flags)
@@ -243,13 +243,13 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
 static int decode_frames(struct neti_inpost *post, struct base_slice frames, struct base_err *err)
 {
     struct net_internode *internode = post->internode;
-    size_t room = frames.len / NETI_FRAME_HEADER;
+    size_t space = frames.len / NETI_FRAME_HEADER;
     struct base_reader in = base_reader(frames);
-    post->inbound = calloc(room ? room : 1, sizeof *post->inbound);
+    post->inbound = calloc(space ? space : 1, sizeof *post->inbound);
     if (!post->inbound)
         return base_err_no_memory(err, NULL);
     while (base_reader_left(&in) > 0) {
-        BASE_ASSERT(post->count < room || base_reader_left(&in) < NETI_FRAME_HEADER);
+        BASE_ASSERT(post->count < space || base_reader_left(&in) < NETI_FRAME_HEADER);
         struct base_message message;
         int rc = net_frame_get(&in, internode->config.frame_size_max, &message, err);
         if (rc != BASE_OK)
@@ -368,15 +368,15 @@ static int take_sequence(struct neti_session *session, const struct neti_body *b
 
 static void handle_hello(struct net_internode *internode, struct net_http_request *request)
 {
-    struct base_buf answer;
+    struct base_buf response_body;
     struct base_err err = {0};
-    base_buf_init(&answer, NETI_HELLO_SIZE_MAX);
+    base_buf_init(&response_body, NETI_HELLO_SIZE_MAX);
     internode->stats.hellos++;
-    int rc = neti_hello_answer(&internode->sessions, &internode->config,
-                               net_http_peer_certified(request), net_http_body(request),
-                               neti_now(internode), &answer, &err);
+    int rc = neti_hello_respond(&internode->sessions, &internode->config,
+                                net_http_peer_certified(request), net_http_body(request),
+                                neti_now(internode), &response_body, &err);
     if (rc == BASE_OK) {
-        net_http_respond(request, 200, content_type, base_buf_view(&answer));
+        net_http_respond(request, 200, content_type, base_buf_view(&response_body));
     } else {
         internode->stats.refused++;
         log_refusal(internode, request, err.text);
@@ -384,7 +384,7 @@ static void handle_hello(struct net_internode *internode, struct net_http_reques
             err.code = BASE_E_INVALID; /* a client error, not a server error */
         net_http_respond_error(request, &err);
     }
-    base_buf_fini(&answer);
+    base_buf_fini(&response_body);
 }
 
 static void handle_messages(struct net_internode *internode, struct net_http_request *request)

@@ -44,7 +44,7 @@ struct nodei_member {
     struct base_slice address, dc, rack;
     const int64_t *tokens;
     uint32_t token_count;
-    bool joining, leaving, left_out, voter, self;
+    bool joining, leaving, excluded, voter, self;
     unsigned version;           /* version of messages and log entries that it supports */
     struct repl_peer_info info; /* for this node, load_bytes is the current value */
     size_t ring_index;          /* index in ring->members */

@@ -43,7 +43,7 @@ static void copy_members(struct nodei_view *view, const struct ring_state *ring,
             .token_count = from->token_count,
             .joining = from->state == RING_MEMBER_JOINING,
             .leaving = from->state == RING_MEMBER_LEAVING,
-            .left_out = from->left_out,
+            .excluded = from->excluded,
             .voter = from->voter,
             .version = from->version,
             .self = base_uuid_equal(from->host_id, self),
@@ -361,7 +361,7 @@ static void put_member(struct nodei_admin *call, const struct nodei_view *view,
     nodei_admin_u64(call, "messages_version", member->version);
     put_clock(call, member);
     put_degraded(call, view, member);
-    nodei_admin_bool(call, "left_out", member->left_out);
+    nodei_admin_bool(call, "left_out", member->excluded);
     nodei_admin_bool(call, "self", member->self);
     base_json_close_object(&call->json);
 }
@@ -425,7 +425,7 @@ static void put_repair_blockers(struct nodei_admin *call, const struct nodei_vie
     base_json_open_array(&call->json);
     for (size_t i = 0; i < view->member_count; i++) {
         const struct nodei_member *m = &view->members[i];
-        if (!interval_s || m->info.alive || !m->token_count || m->left_out ||
+        if (!interval_s || m->info.alive || !m->token_count || m->excluded ||
             age_s < (int64_t)interval_s)
             continue;
         base_json_open_object(&call->json);

@@ -229,7 +229,7 @@ int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
     }
     const struct nodei_member *m = &view.members[view.places[member]];
     struct base_uuid host_id = m->host_id;
-    bool is_out = m->left_out;
+    bool is_out = m->excluded;
     if (m->info.alive)
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "--without: %s is up and cannot be excluded from repair", name);

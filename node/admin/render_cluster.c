@@ -128,7 +128,7 @@ static struct table table_of(struct nodei_layout *l, struct base_slice json)
     return t;
 }
 
-static void put_left_out(struct nodei_layout *l, struct base_slice nodes)
+static void put_excluded(struct nodei_layout *l, struct base_slice nodes)
 {
     struct base_json_walk node;
     base_json_walk_begin(&node, nodes);
@@ -232,7 +232,7 @@ void nodei_show_status(struct nodei_layout *l, struct base_slice json)
     put_degraded(l, t.nodes);
     put_ownership_note(l, json);
     put_clocks(l, t.nodes);
-    put_left_out(l, t.nodes);
+    put_excluded(l, t.nodes);
     put_down_leaving_members(l, t.nodes);
     put_repair_blockers(l, json);
 }

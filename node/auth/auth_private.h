@@ -87,13 +87,13 @@ struct nodei_lookup {
     bool is_conclusive; /* the read has seen every write that reached a quorum */
     char name[NODEI_ROLE_LEN_MAX + 1];
     struct node *node;
-    int asked; /* the consistency level */
+    int read_consistency; /* the consistency level */
     struct nodei_query query;
 };
 /* Starts reading the role `name`. Returns CQL_DONE if the result is available, or CQL_PENDING if
  * lookup->done will be called. */
-enum cql_answer nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
-                                   const char *name);
+enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
+                                     const char *name);
 
 /* Roles that are in use (rights.c). */
 
@@ -109,8 +109,8 @@ BASE_MUST int nodei_principal_new(struct nodei_role_state *state, struct nodei_r
                                   struct nodei_principal **out, struct base_err *err);
 /* Reads the principal's role again, regardless of roles_validity. Returns CQL_DONE, and does not
  * call `wait->done`, if the principal is NULL or has ended, or if the node is stopping. */
-enum cql_answer nodei_principal_refresh(const struct nodei_principal *principal,
-                                        struct nodei_role_wait *wait);
+enum cql_progress nodei_principal_refresh(const struct nodei_principal *principal,
+                                          struct nodei_role_wait *wait);
 /* Records that this node has changed the role, so that the next request sees the change. */
 void nodei_role_invalidate(struct node *node, const char *name);
 /* Ends all waits and background reads. Principals lose their superuser rights. */
@@ -127,7 +127,7 @@ struct nodei_login_failures {
 void nodei_login_failures_flush(struct nodei_auth *auth);
 
 /* Executes LIST ROLES or LIST USERS, with the contract of cql_port_ops.admin (list.c). */
-enum cql_answer nodei_roles_list(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin *admin);
 
 /* The node's authentication state (login.c). */
 

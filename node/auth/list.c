@@ -157,7 +157,7 @@ static int put_lines(struct list *list)
     return BASE_OK;
 }
 
-static enum cql_answer list_end(struct list *list)
+static enum cql_progress list_end(struct list *list)
 {
     struct cql_admin *admin = list->admin;
     bool pending = list->pending;
@@ -184,7 +184,7 @@ static void query_done(struct nodei_query *query)
     (void)list_end(BASE_CONTAINER(query, struct list, query));
 }
 
-enum cql_answer nodei_roles_list(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin *admin)
 {
     struct nodei_auth *auth = nodei_auth(client->node);
     struct list *list = auth ? calloc(1, sizeof *list) : NULL;

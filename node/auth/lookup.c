@@ -43,7 +43,7 @@ void nodei_role_decode(const char *name, const struct base_slice *values, struct
     role->is_default = is_default_name && strcmp(role->hash, NODEI_DEFAULT_HASH) == 0;
 }
 
-static enum cql_answer lookup_read(struct nodei_lookup *lookup, int consistency);
+static enum cql_progress lookup_read(struct nodei_lookup *lookup, int consistency);
 
 /* Returns the level at which a read sees every write at QUORUM although it is no quorum itself:
  * exactly half of the replicas, as in one of two equal data centres, or the only replica. Returns 0
@@ -71,32 +71,33 @@ static int find_half_level(struct node *node)
 static int next_level(const struct nodei_lookup *lookup, int rc, bool found)
 {
     if (rc == BASE_OK)
-        return lookup->asked == BASE_CL_QUORUM && !found &&
+        return lookup->read_consistency == BASE_CL_QUORUM && !found &&
                        strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0
                    ? BASE_CL_ALL
                    : 0;
-    if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT) || lookup->asked == BASE_CL_ALL ||
-        lookup->asked == BASE_CL_ONE)
+    if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT) ||
+        lookup->read_consistency == BASE_CL_ALL || lookup->read_consistency == BASE_CL_ONE)
         return 0;
-    const int half = lookup->asked == BASE_CL_QUORUM ? find_half_level(lookup->node) : 0;
+    const int half = lookup->read_consistency == BASE_CL_QUORUM ? find_half_level(lookup->node) : 0;
     return half ? half : BASE_CL_ONE;
 }
 
-static enum cql_answer lookup_take(struct nodei_lookup *lookup)
+static enum cql_progress lookup_take(struct nodei_lookup *lookup)
 {
     struct base_slice values[NODEI_ROLE_COLUMN_COUNT];
     int rc = lookup->query.rc;
     bool found = rc == BASE_OK && nodei_query_row(&lookup->query, values, BASE_COUNT(values));
     int again = next_level(lookup, rc, found);
     lookup->err = lookup->query.err;
-    lookup->is_conclusive = lookup->asked != BASE_CL_ONE ||
+    lookup->is_conclusive = lookup->read_consistency != BASE_CL_ONE ||
                             (rc == BASE_OK && find_half_level(lookup->node) == BASE_CL_ONE);
     if (rc == BASE_OK && !found && !lookup->is_conclusive &&
         strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,
                           "cannot look up the role: too few replicas of system_auth are up");
     else if (rc == BASE_E_NOTFOUND || /* a new cluster has no table yet */
-             (lookup->asked == BASE_CL_ALL && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT)))
+             (lookup->read_consistency == BASE_CL_ALL &&
+              (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT)))
         rc = BASE_OK;
     lookup->rc = rc;
     nodei_role_decode(lookup->name, found ? values : NULL, &lookup->role);
@@ -111,10 +112,10 @@ static void lookup_done(struct nodei_query *query)
         lookup->done(lookup);
 }
 
-static enum cql_answer lookup_read(struct nodei_lookup *lookup, int consistency)
+static enum cql_progress lookup_read(struct nodei_lookup *lookup, int consistency)
 {
     const struct cql_value values[] = {nodei_value_text(lookup->name)};
-    lookup->asked = consistency;
+    lookup->read_consistency = consistency;
     lookup->query.read_timeout_ns = consistency == BASE_CL_ONE ? 0 : FALLBACK_NS;
     if (nodei_query_start(&lookup->query, lookup->node,
                           "SELECT " NODEI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
@@ -123,7 +124,8 @@ static enum cql_answer lookup_read(struct nodei_lookup *lookup, int consistency)
     return lookup_take(lookup);
 }
 
-enum cql_answer nodei_lookup_start(struct nodei_lookup *lookup, struct node *node, const char *name)
+enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
+                                     const char *name)
 {
     snprintf(lookup->name, sizeof lookup->name, "%s", name);
     if (!name[0]) { /* An empty partition key cannot be read, and no role has it. */

@@ -229,8 +229,8 @@ void nodei_principal_await(struct nodei_principal *principal, uint64_t arrived_n
     add_waiter(state, arrived_ns, state->node->settings.roles_validity_ns, wait);
 }
 
-enum cql_answer nodei_principal_refresh(const struct nodei_principal *principal,
-                                        struct nodei_role_wait *wait)
+enum cql_progress nodei_principal_refresh(const struct nodei_principal *principal,
+                                          struct nodei_role_wait *wait)
 {
     if (!principal || !principal->state)
         return CQL_DONE;

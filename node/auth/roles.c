@@ -134,7 +134,7 @@ static int invalid(struct role_op *op, const char *fmt, ...)
 }
 
 /* Finishes the statement with `rc`, frees `op`, and calls `ready` if the statement was pending. */
-static enum cql_answer finish_op(struct role_op *op, int rc)
+static enum cql_progress finish_op(struct role_op *op, int rc)
 {
     struct cql_admin *admin = op->admin;
     bool pending = op->pending;
@@ -149,7 +149,7 @@ static enum cql_answer finish_op(struct role_op *op, int rc)
     return CQL_DONE;
 }
 
-static enum cql_answer mark_pending(struct role_op *op)
+static enum cql_progress mark_pending(struct role_op *op)
 {
     op->pending = true;
     return CQL_PENDING;
@@ -157,9 +157,9 @@ static enum cql_answer mark_pending(struct role_op *op)
 
 /* Writing. */
 
-static enum cql_answer authorize_and_look_up(struct role_op *op);
+static enum cql_progress authorize_and_look_up(struct role_op *op);
 
-static enum cql_answer write_take(struct role_op *op)
+static enum cql_progress write_take(struct role_op *op)
 {
     struct base_err *err = &op->admin->err;
     struct base_slice applied = {0};
@@ -188,8 +188,8 @@ static void write_done(struct nodei_query *query)
     (void)write_take(BASE_CONTAINER(query, struct role_op, query));
 }
 
-static enum cql_answer write_values(struct role_op *op, const char *text,
-                                    const struct cql_value *values, size_t count)
+static enum cql_progress write_values(struct role_op *op, const char *text,
+                                      const struct cql_value *values, size_t count)
 {
     op->query.done = write_done;
     return nodei_query_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM) ==
@@ -198,8 +198,8 @@ static enum cql_answer write_values(struct role_op *op, const char *text,
                : write_take(op);
 }
 
-static enum cql_answer write_columns(struct role_op *op, struct cql_value login,
-                                     struct cql_value superuser, struct cql_value hash)
+static enum cql_progress write_columns(struct role_op *op, struct cql_value login,
+                                       struct cql_value superuser, struct cql_value hash)
 {
     static const char update[] = "UPDATE system_auth.roles SET can_login = ?, is_superuser = ?, "
                                  "salted_hash = ? WHERE role = ? IF EXISTS";
@@ -211,7 +211,7 @@ static enum cql_answer write_columns(struct role_op *op, struct cql_value login,
 
 /* ALTER leaves the columns that the statement does not change. CREATE writes all of them, and so
  * does the first ALTER of the default superuser, which has no row yet. */
-static enum cql_answer write_role(struct role_op *op)
+static enum cql_progress write_role(struct role_op *op)
 {
     const struct nodei_role *role = &op->lookup.role;
     const struct cql_value unset = {.state = CQL_VALUE_UNSET};
@@ -240,7 +240,7 @@ static bool drops_default_role(const struct role_op *op)
     return kind_of(op) == CQL_DROP_ROLE && strcmp(op->name, NODEI_DEFAULT_ROLE) == 0;
 }
 
-static enum cql_answer write_drop(struct role_op *op)
+static enum cql_progress write_drop(struct role_op *op)
 {
     const struct cql_value name = nodei_value_text(op->name);
     if (drops_default_role(op))
@@ -323,7 +323,7 @@ static int check_open(struct role_op *op)
 
 /* The steps of a statement, from the last to the first. */
 
-static enum cql_answer lookup_take(struct role_op *op)
+static enum cql_progress lookup_take(struct role_op *op)
 {
     bool go = false;
     int rc = op->lookup.rc;
@@ -343,7 +343,7 @@ static void lookup_done(struct nodei_lookup *lookup)
     (void)lookup_take(BASE_CONTAINER(lookup, struct role_op, lookup));
 }
 
-static enum cql_answer authorize_and_look_up(struct role_op *op)
+static enum cql_progress authorize_and_look_up(struct role_op *op)
 {
     int rc = check_open(op);
     if (rc == BASE_OK)
@@ -360,7 +360,7 @@ static void own_role_done(struct nodei_role_wait *own_role)
     (void)authorize_and_look_up(BASE_CONTAINER(own_role, struct role_op, own_role));
 }
 
-static enum cql_answer read_own_role(struct role_op *op)
+static enum cql_progress read_own_role(struct role_op *op)
 {
     op->own_role.done = own_role_done;
     return nodei_principal_refresh(op->client->principal, &op->own_role) == CQL_PENDING
@@ -379,14 +379,14 @@ static void hash_done(struct nodei_hash *hash)
         (void)read_own_role(op);
 }
 
-static enum cql_answer hash_password(struct role_op *op)
+static enum cql_progress hash_password(struct role_op *op)
 {
     op->hash.make = true;
     op->hash.client = op->client->principal ? op->client->principal->role : "";
     op->hash.done = hash_done;
-    enum cql_answer answer = mark_pending(op);
+    enum cql_progress progress = mark_pending(op);
     nodei_hash_start(op->node, &op->hash);
-    return answer;
+    return progress;
 }
 
 /* Parsing. */
@@ -467,7 +467,7 @@ static int take_statement(struct role_op *op)
     return BASE_OK;
 }
 
-static enum cql_answer administer(struct nodei_client *client, struct cql_admin *admin)
+static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
 {
     struct nodei_auth *auth = nodei_auth(client->node);
     if (cql_statement_kind(admin->statement) == CQL_LIST_ROLES)

@@ -14,7 +14,7 @@
 #include "node/core/core.h"
 #include "replication/replication.h"
 
-#define NATIVES "natives"
+#define CLIENT_ADDRESSES_KEY "natives"
 enum { VERSION = 1, BYTES_MAX = 1 << 20 };
 
 struct known {
@@ -137,7 +137,7 @@ static void write_changed(struct nodei_client_addresses *n)
     n->changed = false;
     n->put = (struct repl_meta_op){.kind = REPL_META_PUT,
                                    .done = put_done,
-                                   .key = NATIVES,
+                                   .key = CLIENT_ADDRESSES_KEY,
                                    .value = base_buf_view(&n->bytes),
                                    .ctx = n};
     n->putting = cluster->work.meta.ops->submit(&cluster->work.meta, &n->put) == REPL_PENDING;
@@ -189,7 +189,7 @@ int nodei_client_addresses_open(struct nodei_cluster *cluster, struct base_err *
     n->cluster = cluster;
     base_buf_init(&n->bytes, BYTES_MAX);
     base_buf_init(&bytes, BYTES_MAX);
-    if (cat_local_get(cluster->node->catalog, NATIVES, &bytes, NULL) == BASE_OK)
+    if (cat_local_get(cluster->node->catalog, CLIENT_ADDRESSES_KEY, &bytes, NULL) == BASE_OK)
         decode_known(n, base_buf_view(&bytes));
     base_buf_fini(&bytes);
     return BASE_OK;

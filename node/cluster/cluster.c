@@ -57,19 +57,19 @@ static const struct repl_alarm_ops alarm_ops = {set_alarm};
 
 /* The clock port. Monotonic time is constant during one loop iteration. */
 
-static struct base_mono_ns turn_mono(struct base_clock *clock)
+static struct base_mono_ns iteration_mono(struct base_clock *clock)
 {
-    return net_loop_now(BASE_CONTAINER(clock, struct nodei_cluster, turn_clock)->loop);
+    return net_loop_now(BASE_CONTAINER(clock, struct nodei_cluster, iteration_clock)->loop);
 }
 
 /* Returns the system clock, which gossip compares with those of the peers. */
-static struct base_wall_us turn_wall(struct base_clock *clock)
+static struct base_wall_us iteration_wall(struct base_clock *clock)
 {
     (void)clock;
     return base_clock_wall(node_real_clock());
 }
 
-static const struct base_clock_ops turn_clock_ops = {turn_mono, turn_wall};
+static const struct base_clock_ops iteration_clock_ops = {iteration_mono, iteration_wall};
 
 /* The transport port. */
 
@@ -227,8 +227,8 @@ static int get_connect_error(void *ctx, struct base_slice address, struct base_e
 
 static void notify_services(struct nodei_cluster *cluster)
 {
-    NODEI_EACH_SERVICE(cluster, service, look)
-    service->look(cluster);
+    NODEI_EACH_SERVICE(cluster, service, on_state_change)
+    service->on_state_change(cluster);
 }
 
 void nodei_cluster_refuse(struct nodei_cluster *cluster, const char *text)
@@ -641,7 +641,7 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
     if (rc == BASE_OK)
         rc = load_initial(node, &initial, &acceptor, err);
     struct repl_ports ports = {
-        .clock = &cluster->turn_clock,
+        .clock = &cluster->iteration_clock,
         .random = node->random,
         .log = node->log,
         .alarm = &cluster->alarm,
@@ -763,7 +763,7 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
     cluster->is_daemon = daemon != NULL;
     cluster->alarm.ops = &alarm_ops;
     cluster->alarm_due_ns = UINT64_MAX;
-    cluster->turn_clock.ops = &turn_clock_ops;
+    cluster->iteration_clock.ops = &iteration_clock_ops;
     cluster->transport.ops = &transport_ops;
     cluster->alarm_timer.fired = on_alarm;
     cluster->load_timer.fired = on_load;

@@ -59,7 +59,7 @@ struct nodei_worker {
     struct nodei_writer writer;
     struct base_source *spare; /* a parked source, kept for reuse */
 };
-struct nodei_turn { /* the writes of the current loop iteration */
+struct nodei_iteration { /* the writes of the current loop iteration */
     struct net_hook hook;
     struct repl_store_op *first, **end;
     size_t count, bytes;
@@ -82,7 +82,7 @@ struct nodei_work {
     _Atomic uint64_t written_on_loop; /* number of writes executed on the loop thread */
     /* Used only by the loop thread: */
     size_t pending, writes_on_stage; /* writes_on_stage: queued for or running on the write stage */
-    struct nodei_turn turn;
+    struct nodei_iteration iteration;
     struct repl_store_op *long_done, **long_done_end; /* long reads that await their callbacks */
     uint64_t backoff_until_ns;
     struct nodei_writer writer;
@@ -125,7 +125,7 @@ struct nodei_row_sizes {
 struct nodei_secrets {
     struct net_secrets known; /* the first one is used for outgoing handshakes */
     struct net_stamp stamp;
-    struct net_timer look;
+    struct net_timer reload_timer;
 };
 
 struct nodei_cluster {
@@ -137,7 +137,7 @@ struct nodei_cluster {
     struct net_internode *internode;
     struct repl *repl;
     struct nodei_work work;
-    struct base_clock turn_clock;
+    struct base_clock iteration_clock;
     struct repl_alarm alarm;
     uint64_t alarm_due_ns; /* UINT64_MAX if the alarm is not set */
     struct net_timer alarm_timer, close_timer, load_timer, scrubber_timer;
@@ -191,7 +191,7 @@ struct nodei_change {
 /* A transaction, executed on the loop thread. The caller keeps the struct alive until `done`, which
  * may be called before nodei_transaction_start returns. */
 struct nodei_transaction {
-    struct base_transaction *what;
+    struct base_transaction *spec;
     void (*done)(struct nodei_transaction *transaction);
     struct repl_outcome outcome;
     struct repl_transaction repl;

@@ -12,52 +12,52 @@ enum { SMALL_BYTES = 64 << 10, STEPS = 64 /* rows between two clock checks */ };
 
 static void resume(struct net_timer *timer);
 
-void nodei_read_admission_init(struct nodei_read_admission *room, struct net_loop *loop,
+void nodei_read_admission_init(struct nodei_read_admission *admission, struct net_loop *loop,
                                struct base_clock *clock, size_t bytes_max)
 {
-    *room = (struct nodei_read_admission){
+    *admission = (struct nodei_read_admission){
         .loop = loop, .clock = clock, .bytes_max = bytes_max, .again = {.fired = resume}};
-    room->waiting_end = &room->waiting;
+    admission->waiting_end = &admission->waiting;
 }
 
-void nodei_read_admission_fini(struct nodei_read_admission *room)
+void nodei_read_admission_fini(struct nodei_read_admission *admission)
 {
-    BASE_ASSERT(!room->waiting && room->held == 0);
-    if (room->again.armed)
-        net_loop_disarm(room->loop, &room->again);
+    BASE_ASSERT(!admission->waiting && admission->held == 0);
+    if (admission->again.armed)
+        net_loop_disarm(admission->loop, &admission->again);
 }
 
-void nodei_read_schedule_resume(struct nodei_read_admission *room)
+void nodei_read_schedule_resume(struct nodei_read_admission *admission)
 {
-    if (room->waiting && !room->again.armed)
-        net_loop_arm(room->loop, &room->again, 1);
+    if (admission->waiting && !admission->again.armed)
+        net_loop_arm(admission->loop, &admission->again, 1);
 }
 
 /* Wait queues. */
 
-static void queue_reader(struct nodei_read_admission *room, struct nodei_reader *reader)
+static void queue_reader(struct nodei_read_admission *admission, struct nodei_reader *reader)
 {
     reader->queued = true;
     reader->next = NULL;
-    *room->waiting_end = reader;
-    room->waiting_end = &reader->next;
+    *admission->waiting_end = reader;
+    admission->waiting_end = &reader->next;
 }
 
-static void unqueue_reader(struct nodei_read_admission *room, struct nodei_reader *reader)
+static void unqueue_reader(struct nodei_read_admission *admission, struct nodei_reader *reader)
 {
-    struct nodei_reader **at = &room->waiting;
+    struct nodei_reader **at = &admission->waiting;
     while (*at != reader)
         at = &(*at)->next;
     *at = reader->next;
     if (!reader->next)
-        room->waiting_end = at;
+        admission->waiting_end = at;
     reader->next = NULL;
     reader->queued = false;
 }
 
 /* Queues a read. One that has only yielded (`wanted` is 0) goes ahead of the client's reads that
  * await admission. */
-static void wait_for(struct nodei_read_admission *room, struct nodei_read_ticket *ticket,
+static void wait_for(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
                      size_t wanted)
 {
     struct nodei_reader *reader = ticket->reader;
@@ -71,12 +71,12 @@ static void wait_for(struct nodei_read_admission *room, struct nodei_read_ticket
     *at = ticket;
     if (!ticket->next)
         reader->waiting_end = &ticket->next;
-    room->waiting_count++;
+    admission->waiting_count++;
     if (!reader->queued)
-        queue_reader(room, reader);
+        queue_reader(admission, reader);
 }
 
-static void stop_waiting(struct nodei_read_admission *room, struct nodei_read_ticket *ticket)
+static void stop_waiting(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
     struct nodei_reader *reader = ticket->reader;
     struct nodei_read_ticket **at = &reader->waiting;
@@ -87,9 +87,9 @@ static void stop_waiting(struct nodei_read_admission *room, struct nodei_read_ti
         reader->waiting_end = at;
     ticket->next = NULL;
     ticket->waits = false;
-    room->waiting_count--;
+    admission->waiting_count--;
     if (!reader->waiting)
-        unqueue_reader(room, reader);
+        unqueue_reader(admission, reader);
 }
 
 /* Memory budget. */
@@ -99,80 +99,82 @@ static bool fits(size_t held, size_t bytes, size_t max)
     return held == 0 || (held <= max && bytes <= max - held);
 }
 
-static bool has_budget(const struct nodei_read_admission *room, struct nodei_reader *reader,
+static bool has_budget(const struct nodei_read_admission *admission, struct nodei_reader *reader,
                        size_t bytes)
 {
-    size_t max = room->bytes_max + (bytes <= SMALL_BYTES ? room->bytes_max / 4 : 0);
-    return fits(room->held, bytes, max) && fits(reader->held, bytes, room->bytes_max / 8) &&
+    size_t max = admission->bytes_max + (bytes <= SMALL_BYTES ? admission->bytes_max / 4 : 0);
+    return fits(admission->held, bytes, max) &&
+           fits(reader->held, bytes, admission->bytes_max / 8) &&
            (!reader->may_read || reader->may_read(reader, bytes));
 }
 
-void nodei_read_hold(struct nodei_read_admission *room, struct nodei_read_ticket *ticket,
+void nodei_read_hold(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
                      size_t bytes)
 {
     bool less = bytes < ticket->held;
     if (!ticket->reader)
         return;
-    BASE_ASSERT(room->held >= ticket->held && ticket->reader->held >= ticket->held);
-    room->held += bytes - ticket->held;
+    BASE_ASSERT(admission->held >= ticket->held && ticket->reader->held >= ticket->held);
+    admission->held += bytes - ticket->held;
     ticket->reader->held += bytes - ticket->held;
     ticket->held = bytes;
     if (less)
-        nodei_read_schedule_resume(room);
+        nodei_read_schedule_resume(admission);
 }
 
-bool nodei_read_enter(struct nodei_read_admission *room, struct nodei_read_ticket *ticket,
+bool nodei_read_enter(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
                       size_t bytes)
 {
     struct nodei_reader *reader = ticket->reader;
     if (!reader)
         return true;
-    if (!ticket->admitted && (reader->waiting || !has_budget(room, reader, bytes))) {
-        wait_for(room, ticket, bytes);
+    if (!ticket->admitted && (reader->waiting || !has_budget(admission, reader, bytes))) {
+        wait_for(admission, ticket, bytes);
         return false;
     }
     ticket->admitted = false;
-    nodei_read_hold(room, ticket, bytes);
+    nodei_read_hold(admission, ticket, bytes);
     return true;
 }
 
-void nodei_read_leave(struct nodei_read_admission *room, struct nodei_read_ticket *ticket)
+void nodei_read_leave(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
     if (ticket->waits)
-        stop_waiting(room, ticket);
-    nodei_read_hold(room, ticket, 0);
+        stop_waiting(admission, ticket);
+    nodei_read_hold(admission, ticket, 0);
 }
 
 /* Time slices. */
 
-static bool is_time_slice_over(const struct nodei_read_admission *room)
+static bool is_time_slice_over(const struct nodei_read_admission *admission)
 {
-    return base_clock_mono(room->clock).ns - net_loop_now(room->loop).ns > TIME_SLICE_NS;
+    return base_clock_mono(admission->clock).ns - net_loop_now(admission->loop).ns > TIME_SLICE_NS;
 }
 
-bool nodei_read_step(struct nodei_read_admission *room, struct nodei_read_ticket *ticket)
+bool nodei_read_step(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
     struct nodei_reader *reader = ticket->reader;
     if (!reader || ++reader->steps % STEPS != 0)
         return true;
-    uint64_t turn_ns = net_loop_now(room->loop).ns;
-    bool fresh = reader->turn_ns != turn_ns; /* a client gets STEPS rows in every iteration */
-    reader->turn_ns = turn_ns;
-    if (fresh || !is_time_slice_over(room))
+    uint64_t iteration_ns = net_loop_now(admission->loop).ns;
+    bool fresh =
+        reader->iteration_ns != iteration_ns; /* a client gets STEPS rows in every iteration */
+    reader->iteration_ns = iteration_ns;
+    if (fresh || !is_time_slice_over(admission))
         return true;
-    wait_for(room, ticket, 0);
-    nodei_read_schedule_resume(room);
+    wait_for(admission, ticket, 0);
+    nodei_read_schedule_resume(admission);
     return false;
 }
 
-bool nodei_read_page(struct nodei_read_admission *room, struct nodei_read_ticket *ticket)
+bool nodei_read_page(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket)
 {
     bool goes_on = ticket->goes_on;
     ticket->goes_on = false;
-    if (!ticket->reader || goes_on || !is_time_slice_over(room))
+    if (!ticket->reader || goes_on || !is_time_slice_over(admission))
         return true;
-    wait_for(room, ticket, 0);
-    nodei_read_schedule_resume(room);
+    wait_for(admission, ticket, 0);
+    nodei_read_schedule_resume(admission);
     return false;
 }
 
@@ -181,24 +183,25 @@ bool nodei_read_page(struct nodei_read_admission *room, struct nodei_read_ticket
  * other work could use up every slice. */
 static void resume(struct net_timer *timer)
 {
-    struct nodei_read_admission *room = BASE_CONTAINER(timer, struct nodei_read_admission, again);
+    struct nodei_read_admission *admission =
+        BASE_CONTAINER(timer, struct nodei_read_admission, again);
     struct nodei_reader *refused = NULL;
-    for (bool any = false; room->waiting && room->waiting != refused;) {
-        struct nodei_reader *reader = room->waiting;
+    for (bool any = false; admission->waiting && admission->waiting != refused;) {
+        struct nodei_reader *reader = admission->waiting;
         struct nodei_read_ticket *ticket = reader->waiting;
-        if (any && is_time_slice_over(room)) {
-            nodei_read_schedule_resume(room);
+        if (any && is_time_slice_over(admission)) {
+            nodei_read_schedule_resume(admission);
             return;
         }
-        unqueue_reader(room, reader);
-        queue_reader(room, reader); /* move to the back of the queue */
-        if (ticket->wanted && !has_budget(room, reader, ticket->wanted)) {
+        unqueue_reader(admission, reader);
+        queue_reader(admission, reader); /* move to the back of the queue */
+        if (ticket->wanted && !has_budget(admission, reader, ticket->wanted)) {
             refused = refused ? refused : reader;
             continue;
         }
         refused = NULL;
         any = true;
-        stop_waiting(room, ticket);
+        stop_waiting(admission, ticket);
         ticket->admitted = ticket->wanted > 0;
         ticket->goes_on = true;
         ticket->go(ticket);

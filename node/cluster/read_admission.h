@@ -25,7 +25,7 @@ struct nodei_reader {
     struct nodei_read_ticket *waiting, **waiting_end;
     bool queued;
     size_t held;
-    uint64_t turn_ns; /* start of the loop iteration in which `steps` was last checked */
+    uint64_t iteration_ns; /* start of the loop iteration in which `steps` was last checked */
     uint32_t steps;
 };
 /* The state of one read, owned by the caller. Zero it and set `reader` and `go`. */
@@ -46,27 +46,29 @@ struct nodei_read_admission {
     struct net_timer again;
 };
 
-void nodei_read_admission_init(struct nodei_read_admission *room, struct net_loop *loop,
+void nodei_read_admission_init(struct nodei_read_admission *admission, struct net_loop *loop,
                                struct base_clock *clock, size_t bytes_max);
 /* Cancels the timer. No read may be waiting or holding memory. */
-void nodei_read_admission_fini(struct nodei_read_admission *room);
+void nodei_read_admission_fini(struct nodei_read_admission *admission);
 
 /* Requests permission to process one row. Returns false if the read must yield; `go` is called when
  * it may continue. */
-BASE_MUST bool nodei_read_step(struct nodei_read_admission *room, struct nodei_read_ticket *ticket);
+BASE_MUST bool nodei_read_step(struct nodei_read_admission *admission,
+                               struct nodei_read_ticket *ticket);
 /* Requests permission to fetch another page after one that produced no result. Like
  * nodei_read_step, but checks the clock on every call. */
-BASE_MUST bool nodei_read_page(struct nodei_read_admission *room, struct nodei_read_ticket *ticket);
+BASE_MUST bool nodei_read_page(struct nodei_read_admission *admission,
+                               struct nodei_read_ticket *ticket);
 /* Reserves an estimated `bytes` for the read's first page. Returns false if the read must wait;
  * call this function again when `go` is called. */
-BASE_MUST bool nodei_read_enter(struct nodei_read_admission *room, struct nodei_read_ticket *ticket,
-                                size_t bytes);
+BASE_MUST bool nodei_read_enter(struct nodei_read_admission *admission,
+                                struct nodei_read_ticket *ticket, size_t bytes);
 /* Sets the read's reservation to the number of bytes that it actually holds. */
-void nodei_read_hold(struct nodei_read_admission *room, struct nodei_read_ticket *ticket,
+void nodei_read_hold(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket,
                      size_t bytes);
 /* Ends the read, whether or not it is waiting, and releases its reservation. */
-void nodei_read_leave(struct nodei_read_admission *room, struct nodei_read_ticket *ticket);
+void nodei_read_leave(struct nodei_read_admission *admission, struct nodei_read_ticket *ticket);
 /* Schedules another attempt to admit waiting reads. Call when a client has consumed responses. */
-void nodei_read_schedule_resume(struct nodei_read_admission *room);
+void nodei_read_schedule_resume(struct nodei_read_admission *admission);
 
 #endif

@@ -36,9 +36,10 @@ static bool is_any_removed(const struct net_secrets *before, const struct net_se
     return false;
 }
 
-static void look(struct net_timer *timer)
+static void reload_timer(struct net_timer *timer)
 {
-    struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, secrets.look);
+    struct nodei_cluster *cluster =
+        BASE_CONTAINER(timer, struct nodei_cluster, secrets.reload_timer);
     struct nodei_secrets *s = &cluster->secrets;
     const struct net_stamp stamp = net_stamp_of(path_of(cluster));
     struct net_secrets fresh;
@@ -65,14 +66,14 @@ static void look(struct net_timer *timer)
 
 void nodei_secrets_watch(struct nodei_cluster *cluster)
 {
-    cluster->secrets.look.fired = look;
+    cluster->secrets.reload_timer.fired = reload_timer;
     if (path_of(cluster)[0])
-        net_loop_arm(cluster->loop, &cluster->secrets.look, RELOAD_INTERVAL_NS);
+        net_loop_arm(cluster->loop, &cluster->secrets.reload_timer, RELOAD_INTERVAL_NS);
 }
 
 void nodei_secrets_close(struct nodei_cluster *cluster)
 {
-    net_loop_disarm(cluster->loop, &cluster->secrets.look);
+    net_loop_disarm(cluster->loop, &cluster->secrets.reload_timer);
     explicit_bzero(&cluster->secrets.known, sizeof cluster->secrets.known);
 }
 

@@ -32,7 +32,7 @@
 #include "node/os/os.h"
 #include "replication/replication.h"
 
-enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, TURN_BYTES = 16 << 10 };
+enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, ITERATION_BYTES = 16 << 10 };
 #define SLOW_NS UINT64_C(2000000)
 #define SLOW_DISK_BACKOFF_NS UINT64_C(10000000000)
 #define STALLED_NS UINT64_C(5000000000)
@@ -71,7 +71,7 @@ static void end_store_op(struct nodei_work *work, struct repl_store_op *op)
 
 static void run_long_done(struct nodei_work *work)
 {
-    const uint64_t turn_ns = net_loop_now(work->loop).ns;
+    const uint64_t iteration_ns = net_loop_now(work->loop).ns;
     do {
         struct repl_store_op *op = work->long_done;
         if (!op)
@@ -79,7 +79,7 @@ static void run_long_done(struct nodei_work *work)
         if (!(work->long_done = op->next))
             work->long_done_end = &work->long_done;
         end_store_op(work, op);
-    } while (base_clock_mono(work->node->clock).ns - turn_ns < LONG_NS);
+    } while (base_clock_mono(work->node->clock).ns - iteration_ns < LONG_NS);
     if (!work->long_done)
         return;
     pthread_mutex_lock(&work->mutex);
@@ -497,7 +497,7 @@ static int no_thread(struct base_err *err)
  * has not been slow recently, and no earlier write is in flight. */
 static bool can_write_on_loop(const struct nodei_work *work, size_t bytes, bool synced)
 {
-    return bytes <= TURN_BYTES && !synced && work->writes_on_stage == 0 &&
+    return bytes <= ITERATION_BYTES && !synced && work->writes_on_stage == 0 &&
            net_loop_now(work->loop).ns >= work->backoff_until_ns &&
            !lsm_write_may_wait(work->node->store, bytes);
 }
@@ -527,28 +527,28 @@ static struct repl_store_op *write_on_loop(struct nodei_work *work, struct repl_
 
 static void flush_iteration_writes(struct net_hook *hook)
 {
-    struct nodei_work *work = BASE_CONTAINER(hook, struct nodei_work, turn.hook);
-    struct nodei_turn turn = work->turn;
-    struct repl_store_op *left = turn.first;
-    work->turn.first = NULL; /* the callbacks may submit new writes */
-    work->turn.end = &work->turn.first;
-    work->turn.count = work->turn.bytes = 0;
-    work->turn.synced = false;
-    if (can_write_on_loop(work, turn.bytes, turn.synced))
+    struct nodei_work *work = BASE_CONTAINER(hook, struct nodei_work, iteration.hook);
+    struct nodei_iteration iteration = work->iteration;
+    struct repl_store_op *left = iteration.first;
+    work->iteration.first = NULL; /* the callbacks may submit new writes */
+    work->iteration.end = &work->iteration.first;
+    work->iteration.count = work->iteration.bytes = 0;
+    work->iteration.synced = false;
+    if (can_write_on_loop(work, iteration.bytes, iteration.synced))
         for (struct repl_store_op *next; left && (next = write_on_loop(work, left)) != left;)
             left = next;
     size_t done = 0;
-    for (struct repl_store_op *op = turn.first, *next; op != left; op = next, done++) {
+    for (struct repl_store_op *op = iteration.first, *next; op != left; op = next, done++) {
         next = op->next;
         end_store_op(work, op);
     }
     atomic_fetch_add_explicit(&work->written_on_loop, done, memory_order_relaxed);
     if (!left)
         return;
-    work->writes_on_stage += turn.count - done;
-    if (submit_to_stage(work, NODEI_WORK_WRITES, left, turn.end, turn.count - done))
+    work->writes_on_stage += iteration.count - done;
+    if (submit_to_stage(work, NODEI_WORK_WRITES, left, iteration.end, iteration.count - done))
         return;
-    work->writes_on_stage -= turn.count - done;
+    work->writes_on_stage -= iteration.count - done;
     for (struct repl_store_op *next; left; left = next) {
         next = left->next;
         left->rc = no_thread(&left->err);
@@ -562,35 +562,35 @@ static void flush_iteration_writes(struct net_hook *hook)
 static bool is_only_write(struct nodei_work *work)
 {
     uint64_t now = net_loop_now(work->loop).ns;
-    struct nodei_turn *turn = &work->turn;
-    if (now != turn->began_ns) {
-        turn->writes_before = turn->writes;
-        turn->writes = 0;
-        turn->began_ns = now;
+    struct nodei_iteration *iteration = &work->iteration;
+    if (now != iteration->began_ns) {
+        iteration->writes_before = iteration->writes;
+        iteration->writes = 0;
+        iteration->began_ns = now;
     }
-    return ++turn->writes == 1 && turn->writes_before <= 1;
+    return ++iteration->writes == 1 && iteration->writes_before <= 1;
 }
 
-static enum repl_answer submit_write(struct nodei_work *work, struct repl_store_op *op)
+static enum repl_progress submit_write(struct nodei_work *work, struct repl_store_op *op)
 {
-    struct nodei_turn *turn = &work->turn;
+    struct nodei_iteration *iteration = &work->iteration;
     bool synced = op->durability == REPL_DURABLE_SYNCED;
     if (is_only_write(work) && can_write_on_loop(work, op->group.len, synced) &&
         !write_on_loop(work, op)) {
         atomic_fetch_add_explicit(&work->written_on_loop, 1, memory_order_relaxed);
         return REPL_DONE;
     }
-    *turn->end = op;
-    turn->end = &op->next;
-    turn->count++;
-    turn->bytes += op->group.len;
-    turn->synced |= synced;
+    *iteration->end = op;
+    iteration->end = &op->next;
+    iteration->count++;
+    iteration->bytes += op->group.len;
+    iteration->synced |= synced;
     work->pending++;
-    net_loop_at_end(work->loop, &turn->hook);
+    net_loop_at_end(work->loop, &iteration->hook);
     return REPL_PENDING;
 }
 
-static enum repl_answer submit_store(struct repl_store *store, struct repl_store_op *op)
+static enum repl_progress submit_store(struct repl_store *store, struct repl_store_op *op)
 {
     struct nodei_work *work = BASE_CONTAINER(store, struct nodei_work, store);
     op->next = NULL;
@@ -607,11 +607,11 @@ static enum repl_answer submit_store(struct repl_store *store, struct repl_store
     return REPL_DONE;
 }
 
-static enum repl_answer submit_meta(struct repl_meta *meta, struct repl_meta_op *op)
+static enum repl_progress submit_meta(struct repl_meta *meta, struct repl_meta_op *op)
 {
     struct nodei_work *work = BASE_CONTAINER(meta, struct nodei_work, meta);
     struct nodei_worker *worker = &work->workers[NODEI_WORK_METADATA];
-    enum repl_answer answer = REPL_PENDING;
+    enum repl_progress progress = REPL_PENDING;
     bool asleep;
     op->next = NULL;
     op->rc = BASE_OK;
@@ -625,14 +625,14 @@ static enum repl_answer submit_meta(struct repl_meta *meta, struct repl_meta_op 
         worker->meta_end = &worker->meta_head;
         worker->active--;
         op->rc = base_err_set(&op->err, BASE_E_NOMEM, "cannot start the catalog thread");
-        answer = REPL_DONE;
+        progress = REPL_DONE;
     } else {
         work->pending++;
     }
     pthread_mutex_unlock(&work->mutex);
     if (asleep)
         pthread_cond_signal(&worker->wake);
-    return answer;
+    return progress;
 }
 
 static const struct repl_store_ops store_ops = {submit_store};
@@ -658,8 +658,8 @@ int nodei_work_open(struct nodei_work *work, struct node *node, struct net_loop 
     work->node = node;
     work->loop = loop;
     work->store.ops = &store_ops;
-    work->turn.hook.run = flush_iteration_writes;
-    work->turn.end = &work->turn.first;
+    work->iteration.hook.run = flush_iteration_writes;
+    work->iteration.end = &work->iteration.first;
     work->meta.ops = &meta_ops;
     work->done_task.run = run_done;
     work->long_done_end = &work->long_done;

@@ -111,13 +111,13 @@ static int send_request(struct imds *imds, const char *method, const char *path,
                                  .header = imds->header[0] ? imds->header : NULL,
                                  .timeout_ms = (uint32_t)(imds->settings->ec2_timeout_ns / 1000000),
                                  .body_size_max = RESPONSE_LEN_MAX};
-    base_buf_init(&call.answer, RESPONSE_LEN_MAX);
+    base_buf_init(&call.response_body, RESPONSE_LEN_MAX);
     int rc = net_http_fetch(&call, err);
-    size_t len = call.answer.len;
+    size_t len = call.response_body.len;
     imds->status = call.status;
     if (len)
-        memcpy(imds->response, call.answer.data, len);
-    base_buf_fini(&call.answer);
+        memcpy(imds->response, call.response_body.data, len);
+    base_buf_fini(&call.response_body);
     if (rc != BASE_OK)
         return rc;
     base_redact_url(url, redacted, sizeof redacted);

@@ -2,7 +2,7 @@
  *
  * A node's rows in a range are stale if it may have missed deletions whose tombstones have been
  * purged. That happens when it regains a range that it owned earlier, when it was excluded from
- * repair or started from an old copy (ring_member.left_out), or when it joins with rows from an
+ * repair or started from an old copy (ring_member.excluded), or when it joins with rows from an
  * earlier attempt.
  *
  * Invariants:
@@ -27,7 +27,7 @@ struct token_set {
 struct stale_ranges {
     struct token_set regained; /* other nodes owned these in the meantime */
     struct token_set orphaned; /* regained, but all other owners are gone */
-    struct token_set left_out; /* to be fetched again after exclusion from repair */
+    struct token_set excluded; /* to be fetched again after exclusion from repair */
     bool keeps_some;           /* this node owns a range that is in none of the sets */
     bool has_sole_ranges;      /* it is the only replica of such a range */
 };
@@ -36,7 +36,7 @@ static void stale_ranges_fini(struct stale_ranges *found)
 {
     free(found->regained.ranges);
     free(found->orphaned.ranges);
-    free(found->left_out.ranges);
+    free(found->excluded.ranges);
 }
 
 static int add_range(struct token_set *set, int64_t after, int64_t upto)
@@ -72,8 +72,8 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
             move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
         /* A checkpoint does not show whether the range was lost and regained in between. */
         const bool may_be_new = skips_epochs && lacks && move->since > old->state->epoch;
-        if (lacks && now->state->members[self].left_out) {
-            rc = add_range(&out->left_out, after, upto);
+        if (lacks && now->state->members[self].excluded) {
+            rc = add_range(&out->excluded, after, upto);
         } else if (lacks && (is_new || may_be_new)) {
             rc = add_range(&out->regained, after, upto);
         } else if (is_new) {
@@ -148,21 +148,21 @@ static int set_aside(const struct nodei_ring_change *change, const struct base_k
     return rc;
 }
 
-static bool is_left_out(const struct ring_state *ring, struct base_uuid host_id)
+static bool is_member_excluded(const struct ring_state *ring, struct base_uuid host_id)
 {
     const int member = ring_member_find(ring, host_id);
-    return member >= 0 && ring->members[member].left_out;
+    return member >= 0 && ring->members[member].excluded;
 }
 
 static int prepare_keyspace(const struct nodei_ring_change *change, const struct base_keyspace *old,
                             const struct base_keyspace *keyspace, struct base_err *err)
 {
     struct stale_ranges found;
-    const bool begins_rebuild = is_left_out(change->ring_after, change->host_id) &&
-                                !is_left_out(change->ring_before, change->host_id);
+    const bool begins_rebuild = is_member_excluded(change->ring_after, change->host_id) &&
+                                !is_member_excluded(change->ring_before, change->host_id);
     int rc = find_stale_ranges(change, old, keyspace, &found, err);
     if (rc == BASE_OK && begins_rebuild)
-        rc = set_aside(change, keyspace, &found.left_out,
+        rc = set_aside(change, keyspace, &found.excluded,
                        "they are too old and the rows are fetched from the other replicas", err);
     if (rc == BASE_OK && begins_rebuild && found.has_sole_ranges && keyspace->table_count)
         base_logf(change->log, BASE_LOG_WARN,
@@ -204,7 +204,7 @@ int nodei_discard_after_change(const struct nodei_ring_change *change, struct ba
     struct nodei_ring_change unchanged = *change;
     int rc = BASE_OK;
     unchanged.ring_before = change->ring_after;
-    if (!is_left_out(change->ring_after, change->host_id))
+    if (!is_member_excluded(change->ring_after, change->host_id))
         return BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < change->schema_after->keyspace_count; i++) {
         const struct base_keyspace *keyspace = &change->schema_after->keyspaces[i];
@@ -213,8 +213,8 @@ int nodei_discard_after_change(const struct nodei_ring_change *change, struct ba
                                 keyspace->name))
             continue;
         rc = find_stale_ranges(&unchanged, keyspace, keyspace, &found, err);
-        if (rc == BASE_OK && found.left_out.count)
-            rc = discard(change, keyspace, found.keeps_some ? &found.left_out : NULL, err);
+        if (rc == BASE_OK && found.excluded.count)
+            rc = discard(change, keyspace, found.keeps_some ? &found.excluded : NULL, err);
         stale_ranges_fini(&found);
     }
     return rc;

@@ -30,7 +30,7 @@ struct node_scan_options {
  * caller keeps this struct and the mutation bytes valid until `done` is called. `done` runs on the
  * cluster thread and must not block, but may start another write. */
 struct node_async_write {
-    struct base_write what;
+    struct base_write spec;
     void (*done)(struct node_async_write *write);
     int rc; /* the result, as for node_write() */
     struct base_err err;

@@ -169,7 +169,7 @@ struct nodei_foreign {
     /* Used by schema.c: */
     atomic_bool has_new_schema;
     atomic_size_t schema_host; /* host with the newest schema, or DRIVER_NO_HOST for any */
-    _Atomic uint64_t looked_ns;
+    _Atomic uint64_t refreshed_ns;
     struct base_uuid version; /* system.local.schema_version of the snapshot; under ddl_mutex */
 };
 struct nodei_connection_spec { /* requirements for a connection */
@@ -336,7 +336,7 @@ BASE_MUST int nodei_foreign_read(struct node_session *session, const struct base
 BASE_MUST int nodei_foreign_next(struct nodei_stream *stream, struct base_live_row *out,
                                  struct base_err *err);
 BASE_MUST int nodei_foreign_write(struct node_session *session, const struct base_table *table,
-                                  const struct base_write *what, bool durable,
+                                  const struct base_write *spec, bool durable,
                                   struct base_buf *current, struct base_err *err);
 BASE_MUST int nodei_foreign_query(struct node_session *session, struct base_slice text,
                                   struct cql_exec *exec);

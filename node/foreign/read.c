@@ -24,7 +24,7 @@ struct foreign_pages {
     struct base_reader keys;            /* place.keys before the latest SELECT */
     struct nodei_connection *conn;      /* connection with a pending page request, or NULL */
     bool is_long;                       /* the first page has been received */
-    struct base_arena arena, answer;
+    struct base_arena arena, response_arena;
     /* For nodei_foreign_next(), which returns rows without converting them: */
     struct base_reader direct; /* remaining rows of the current page */
     struct cql_value *cells;
@@ -76,12 +76,12 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     int rc = BASE_E_CLOSED;
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries <= p->foreign->location->endpoint_count;
          tries++) {
-        base_arena_reset(&p->answer);
+        base_arena_reset(&p->response_arena);
         rc = p->conn ? BASE_OK
                      : nodei_foreign_send(p->foreign, &p->statement, &p->options, &p->conn, err);
         if (rc == BASE_OK)
-            rc = nodei_foreign_receive(p->foreign, p->conn, &p->statement, &p->options, &p->answer,
-                                       reply, err);
+            rc = nodei_foreign_receive(p->foreign, p->conn, &p->statement, &p->options,
+                                       &p->response_arena, reply, err);
         p->conn = NULL;
         if (rc == BASE_OK && shrink_if_paged(p, reply)) {
             rc = request_page(&p->pages, err);
@@ -188,7 +188,7 @@ static void close_pages(struct nodei_pages *pages)
     if (p->conn)
         nodei_connection_release(p->foreign, p->conn);
     p->conn = NULL;
-    base_arena_reset(&p->answer);
+    base_arena_reset(&p->response_arena);
 }
 
 static void free_pages(struct nodei_pages *pages)
@@ -198,7 +198,7 @@ static void free_pages(struct nodei_pages *pages)
     nodei_foreign_page_fini(&p->rows);
     base_buf_fini(&p->paging_state);
     base_arena_fini(&p->arena);
-    base_arena_fini(&p->answer);
+    base_arena_fini(&p->response_arena);
     free(p);
 }
 
@@ -215,7 +215,7 @@ static struct foreign_pages *pages_new(struct node *node)
     nodei_foreign_page_init(&p->rows);
     base_buf_init(&p->paging_state, 1u << 20);
     base_arena_init(&p->arena);
-    base_arena_init(&p->answer);
+    base_arena_init(&p->response_arena);
     return p;
 }
 

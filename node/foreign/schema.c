@@ -230,7 +230,7 @@ int nodei_foreign_refresh_schema(struct node *node, const struct node_session *s
             return BASE_OK;
     }
     uint64_t time = base_clock_mono(node->clock).ns;
-    if (!now && time - atomic_load(&f->looked_ns) < REFRESH_INTERVAL_NS)
+    if (!now && time - atomic_load(&f->refreshed_ns) < REFRESH_INTERVAL_NS)
         return BASE_OK;
     if (now)
         pthread_mutex_lock(&node->ddl_mutex);
@@ -247,7 +247,7 @@ int nodei_foreign_refresh_schema(struct node *node, const struct node_session *s
     }
     if (rc != BASE_OK)
         atomic_store(&f->has_new_schema, true);
-    atomic_store(&f->looked_ns, time);
+    atomic_store(&f->refreshed_ns, time);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (now || rc == BASE_OK || rc == BASE_E_INTERRUPTED)
         return rc;

@@ -77,7 +77,7 @@ static void begin_control(struct nodei_foreign *f, uint64_t now_ms)
     if (conn) {
         driver_control_begin(&f->control, &conn->c, conn->host, now_ms);
         memcpy(f->control.schema_version, f->version.b, sizeof f->version.b);
-        if (now_ms - atomic_load(&f->looked_ns) / 1000000u >= UNWATCHED_MS)
+        if (now_ms - atomic_load(&f->refreshed_ns) / 1000000u >= UNWATCHED_MS)
             atomic_store(&f->has_new_schema, true); /* a change event may have been missed */
     }
     pthread_mutex_unlock(&f->node->ddl_mutex);
@@ -157,7 +157,7 @@ void nodei_foreign_poll_events(struct nodei_foreign *f)
     pthread_mutex_unlock(&f->follow_mutex);
 }
 
-static bool knows_ring(struct nodei_foreign *f)
+static bool has_ring(struct nodei_foreign *f)
 {
     pthread_mutex_lock(&f->pool.mutex);
     const bool known = f->cluster.metadata != NULL;
@@ -172,7 +172,7 @@ void nodei_foreign_await_ring(struct nodei_foreign *f, const struct node_session
     const uint64_t now_ms = nodei_foreign_ms(f);
     atomic_store(&f->used_ms,
                  now_ms - DISCOVERY_DELAY_MS); /* ends the initial delay of discovery */
-    while (!knows_ring(f) && nodei_foreign_ms(f) - now_ms < RING_WAIT_MS) {
+    while (!has_ring(f) && nodei_foreign_ms(f) - now_ms < RING_WAIT_MS) {
         if (nodei_interrupted(session))
             return;
         nodei_foreign_poll_events(f);
@@ -203,7 +203,7 @@ int nodei_foreign_discover(struct nodei_foreign *f, struct base_err *err)
         struct pollfd p = {.fd = conn->c.fd, .events = POLLIN};
         uint64_t now_ms = nodei_foreign_ms(f);
         driver_control_next(&f->control, now_ms, &news, err);
-        if (news.kind == DRIVER_NEWS_LOST || now_ms - begun_ms > 2 * DRIVER_CONTROL_ANSWER_MS) {
+        if (news.kind == DRIVER_NEWS_LOST || now_ms - begun_ms > 2 * DRIVER_CONTROL_RESPONSE_MS) {
             driver_metadata_free(news.metadata);
             rc = base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot read the cluster topology from %s",
                                conn->name);

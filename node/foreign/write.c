@@ -531,24 +531,24 @@ int nodei_foreign_measure(struct node_session *session, const struct base_mutati
 }
 
 int nodei_foreign_write(struct node_session *session, const struct base_table *table,
-                        const struct base_write *what, bool durable, struct base_buf *current,
+                        const struct base_write *spec, bool durable, struct base_buf *current,
                         struct base_err *err)
 {
     struct base_err own = {0};
     struct writing w = {.session = session,
                         .foreign = session->node->foreign,
                         .schema = node_schema(session->node),
-                        .consistency = what->consistency,
+                        .consistency = spec->consistency,
                         .now_s = node_now_s(session->node),
-                        .if_absent = what->condition.len > 0,
-                        .local_serial = what->local_serial,
-                        .logged = what->logged,
+                        .if_absent = spec->condition.len > 0,
+                        .local_serial = spec->local_serial,
+                        .logged = spec->logged,
                         .err = &own};
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     int rc = BASE_OK;
     (void)table, (void)durable, (void)current;
     base_arena_init(&w.arena);
-    for (size_t i = 0; rc == BASE_OK && i < what->mutation_count; i++) {
+    for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
         const uint8_t *from = in.p;
         struct base_mutation m;
         if (!base_mutation_decode(&in, &m)) {
@@ -559,9 +559,9 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
         rc = write_mutation(&w, &m);
     }
     if (rc == BASE_OK && w.if_absent)
-        rc = write_if_absent(&w, what->condition);
+        rc = write_if_absent(&w, spec->condition);
     else if (rc == BASE_OK && w.count)
-        rc = what->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
+        rc = spec->logged ? send_batch(&w, 0, w.count, true) : send_by_partition(&w);
     free_writing(&w);
     if (rc != BASE_OK)
         base_err_copy(err, &own);

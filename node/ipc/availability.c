@@ -1,4 +1,4 @@
-/* NODEI_ASK_AVAILABLE: an attached process asks the owner whether enough replicas are alive for a
+/* NODEI_REQUEST_AVAILABLE: an attached process asks the owner whether enough replicas are alive for a
  * write that it is about to buffer (node/session/write_checks.h). */
 #include "base/consistency.h"
 #include "node/client.h"
@@ -39,7 +39,7 @@ int nodei_check_available_at_owner(struct node_session *session, const struct ba
                                    struct base_slice pkey, int consistency,
                                    struct nodei_availability *out, struct base_err *err)
 {
-    const uint8_t head[] = {NODEI_ASK_AVAILABLE, (uint8_t)consistency, out->all_partitions};
+    const uint8_t head[] = {NODEI_REQUEST_AVAILABLE, (uint8_t)consistency, out->all_partitions};
     const struct base_slice parts[] = {
         {head, sizeof head}, {table->id.b, sizeof table->id.b}, pkey};
     struct base_buf response;

@@ -67,7 +67,7 @@ static int map(struct nodei_channel *channel, int fd, struct base_err *err)
 
 int nodei_channel_make(struct nodei_channel *channel, int *fd, struct base_err *err)
 {
-    *channel = (struct nodei_channel){.answers = true, .turn = STEP, .socket = -1};
+    *channel = (struct nodei_channel){.is_server = true, .turn = STEP, .socket = -1};
     *fd = memfd_create("ringlet", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (*fd < 0)
         return failed(err, "shared memory");
@@ -203,7 +203,7 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
     struct nodei_area *area = channel->area;
     if (BASE_LIKELY(spin_for_turn(channel)))
         return BASE_OK;
-    _Atomic uint32_t *sleeping = &area->sleeping[channel->answers];
+    _Atomic uint32_t *sleeping = &area->sleeping[channel->is_server];
     int rc = BASE_OK;
     for (;;) {
         atomic_store(sleeping, 1);
@@ -214,20 +214,20 @@ static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_poli
             rc = gone(err);
             break;
         }
-        if (channel->answers && (turn & HUNG_UP)) {
+        if (channel->is_server && (turn & HUNG_UP)) {
             if (!atomic_compare_exchange_strong(&area->turn, &turn, turn | LEFT))
                 continue;
             rc = gone(err);
             break;
         }
-        if (!channel->answers && other_is_gone(channel)) {
+        if (!channel->is_server && other_is_gone(channel)) {
             rc = is_ours(channel) ? BASE_OK : gone(err); /* it may have responded before exiting */
             break;
         }
-        sleep_on(&area->turn, turn, channel->answers ? NULL : &slice);
+        sleep_on(&area->turn, turn, channel->is_server ? NULL : &slice);
         if (is_ours(channel))
             break;
-        if (policy && policy->go_on && !policy->go_on(policy->ctx)) {
+        if (policy && policy->keep_waiting && !policy->keep_waiting(policy->ctx)) {
             rc = base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
             break;
         }
@@ -243,7 +243,7 @@ static int hand_over(struct nodei_channel *channel, struct base_err *err)
     if (atomic_fetch_add(&area->turn, STEP) & LEFT)
         return gone(err);
     channel->turn += 2 * STEP;
-    if (atomic_load(&area->sleeping[!channel->answers]))
+    if (atomic_load(&area->sleeping[!channel->is_server]))
         wake(&area->turn);
     return BASE_OK;
 }
@@ -275,7 +275,7 @@ int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *p
     size_t all = 0, sent = 0;
     for (size_t i = 0; i < count; i++)
         all += parts[i].len;
-    if (!channel->answers && (atomic_load(&area->turn) & HUNG_UP))
+    if (!channel->is_server && (atomic_load(&area->turn) & HUNG_UP))
         return gone(err); /* otherwise the server would keep responding and never leave */
     for (;;) {
         size_t len = copy_parts(area->bytes, parts, count, sent);

@@ -17,7 +17,7 @@ struct nodei_area; /* the shared memory */
 
 struct nodei_channel {
     struct nodei_area *area;
-    bool answers;   /* true on the server side */
+    bool is_server; /* true on the server side */
     uint32_t turn;  /* value of the turn counter at this side's next turn */
     int socket;     /* -1 if none */
     unsigned spins; /* state of adaptive spinning (channel.c) */
@@ -42,7 +42,7 @@ bool nodei_channel_is_over(const struct nodei_channel *channel);
 /* Lets the caller interrupt a wait. A waiting client calls the function every 20 ms and stops if it
  * returns false. A NULL policy or function never interrupts. */
 struct nodei_wait_policy {
-    bool (*go_on)(void *ctx);
+    bool (*keep_waiting)(void *ctx);
     void *ctx;
 };
 
@@ -51,11 +51,11 @@ struct nodei_wait_policy {
  * whole message, or INTERRUPTED if the wait policy ended a wait. The channel is unusable after an
  * error. */
 BASE_MUST int nodei_channel_send(struct nodei_channel *channel, const struct base_slice *parts,
-                                 size_t count, const struct nodei_wait_policy *patience,
+                                 size_t count, const struct nodei_wait_policy *policy,
                                  struct base_err *err);
 /* Waits for the other side's message and appends it to `out`. Fails like nodei_channel_send(), and
  * also with NOMEM, or LIMIT if the message exceeds the maximum size of `out`. */
 BASE_MUST int nodei_channel_receive(struct nodei_channel *channel, struct base_buf *out,
-                                    const struct nodei_wait_policy *patience, struct base_err *err);
+                                    const struct nodei_wait_policy *policy, struct base_err *err);
 
 #endif

@@ -332,18 +332,18 @@ static int begin_call(struct call *call, struct base_err *err)
     }
 }
 
-/* Replaces the contents of `answer` with the response. Returns CLOSED if the owner exited before
+/* Replaces the contents of `response` with the response. Returns CLOSED if the owner exited before
  * responding. */
-static int end_call(struct call *call, struct base_buf *answer, struct base_err *err)
+static int end_call(struct call *call, struct base_buf *response, struct base_err *err)
 {
     const struct nodei_wait_policy policy = wait_policy_of(call);
-    base_buf_reset(answer);
+    base_buf_reset(response);
     if (call->from_files)
         return nodei_secondary_handle(call->node->attachment->secondary, call->node, call->parts,
-                                      call->count, answer, err);
+                                      call->count, response, err);
     if (!call->conn) /* this process has become the owner */
-        return nodei_handle_locally(call->node, call->parts, call->count, answer, err);
-    int rc = nodei_channel_receive(&call->conn->channel, answer, &policy, err);
+        return nodei_handle_locally(call->node, call->parts, call->count, response, err);
+    int rc = nodei_channel_receive(&call->conn->channel, response, &policy, err);
     if (rc == BASE_OK)
         release_conn(call->node->attachment, call->conn);
     else
@@ -353,10 +353,10 @@ static int end_call(struct call *call, struct base_buf *answer, struct base_err 
 }
 
 /* Parses a response. Sets *body and returns the owner's result code, with its message in *err. */
-static int parse_response(const struct base_buf *answer, struct base_slice *body,
+static int parse_response(const struct base_buf *response, struct base_slice *body,
                           struct base_err *err)
 {
-    struct base_reader in = base_reader(base_buf_view(answer));
+    struct base_reader in = base_reader(base_buf_view(response));
     struct base_slice text = {0};
     uint8_t rc;
     if (!base_get_u8(&in, &rc) || (rc != BASE_OK && !base_get_bytes(&in, &text)))
@@ -368,7 +368,7 @@ static int parse_response(const struct base_buf *answer, struct base_slice *body
 
 int nodei_call_owner(struct node *node, struct node_session *session,
                      const struct base_slice *parts, size_t count, bool again,
-                     struct base_buf *answer, struct base_slice *body, struct base_err *err)
+                     struct base_buf *response, struct base_slice *body, struct base_err *err)
 {
     struct call call = {
         .node = node, .session = session, .parts = parts, .count = count, .once = !again};
@@ -376,39 +376,40 @@ int nodei_call_owner(struct node *node, struct node_session *session,
     do {
         rc = begin_call(&call, err);
         if (rc == BASE_OK)
-            rc = end_call(&call, answer, err);
+            rc = end_call(&call, response, err);
     } while (rc == BASE_E_CLOSED && again);
     if (rc == BASE_E_CLOSED)
         return base_err_set(err, BASE_E_UNKNOWN,
                             "the process that owns %s ended during the request; the request may or "
                             "may not have taken effect",
                             node->dir);
-    return rc == BASE_OK ? parse_response(answer, body, err) : rc;
+    return rc == BASE_OK ? parse_response(response, body, err) : rc;
 }
 
 /* Executes a request that consists only of its type byte. */
 static int call_without_body(struct node *node, enum nodei_ipc_request what,
-                             struct base_buf *answer, struct base_slice *body, struct base_err *err)
+                             struct base_buf *response, struct base_slice *body,
+                             struct base_err *err)
 {
     const uint8_t byte = (uint8_t)what;
     const struct base_slice part = {&byte, 1};
-    return nodei_call_owner(node, NULL, &part, 1, true, answer, body, err);
+    return nodei_call_owner(node, NULL, &part, 1, true, response, body, err);
 }
 
 /* Operations of struct nodei_remote_owner_ops. */
 
 static int read_schema(struct node *node, struct base_err *err)
 {
-    struct base_buf answer;
+    struct base_buf response;
     struct base_slice body;
     struct base_schema *schema;
-    base_buf_init(&answer, SIZE_MAX / 2);
-    int rc = call_without_body(node, NODEI_ASK_SCHEMA, &answer, &body, err);
+    base_buf_init(&response, SIZE_MAX / 2);
+    int rc = call_without_body(node, NODEI_REQUEST_SCHEMA, &response, &body, err);
     if (rc == BASE_OK)
         rc = base_schema_decode(body, &schema, err);
     if (rc == BASE_OK)
         nodei_schema_follow(node, schema);
-    base_buf_fini(&answer);
+    base_buf_fini(&response);
     return rc;
 }
 
@@ -423,36 +424,36 @@ static void follow_schema(struct node *node)
 
 static void renew_timestamps(struct node *node)
 {
-    struct base_buf answer;
+    struct base_buf response;
     struct base_slice body;
     struct base_err err = {0};
     if (atomic_load(&node->is_reader)) /* its timestamps are never stored */
         return;
-    base_buf_init(&answer, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
     /* on failure, the next caller retries */
-    (void)call_without_body(node, NODEI_ASK_TIMESTAMP, &answer, &body, &err);
-    base_buf_fini(&answer);
+    (void)call_without_body(node, NODEI_REQUEST_TIMESTAMP, &response, &body, &err);
+    base_buf_fini(&response);
 }
 
 static int admin_at_owner(struct node *node, const char *command, const char *const *args,
                           size_t arg_count, struct base_buf *json, struct base_err *err)
 {
-    struct base_buf request, answer;
+    struct base_buf request, response;
     struct base_slice body;
     base_buf_init(&request, 1u << 20);
-    base_buf_init(&answer, SIZE_MAX / 2);
-    int rc = base_buf_put_u8(&request, NODEI_ASK_ADMIN);
+    base_buf_init(&response, SIZE_MAX / 2);
+    int rc = base_buf_put_u8(&request, NODEI_REQUEST_ADMIN);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&request, base_slice(command, strlen(command) + 1));
     for (size_t i = 0; rc == BASE_OK && i < arg_count; i++)
         rc = base_buf_put_bytes(&request, base_slice(args[i], strlen(args[i]) + 1));
     struct base_slice part = base_buf_view(&request);
-    rc = rc == BASE_OK ? nodei_call_owner(node, NULL, &part, 1, false, &answer, &body, err)
+    rc = rc == BASE_OK ? nodei_call_owner(node, NULL, &part, 1, false, &response, &body, err)
                        : base_err_set(err, rc, "%s: %s", command, base_err_words(rc));
     if (rc == BASE_OK && base_buf_put_slice(json, body) != BASE_OK)
         rc = base_err_no_memory(err, command);
     base_buf_fini(&request);
-    base_buf_fini(&answer);
+    base_buf_fini(&response);
     return rc;
 }
 
@@ -591,9 +592,9 @@ static int write_at_owner(struct node_session *session, const struct base_table 
                           struct base_err *err)
 {
     uint8_t head[3 + 2 * BASE_VARINT_LEN_MAX], *p = head;
-    struct base_buf answer;
+    struct base_buf response;
     struct base_slice body = {0};
-    *p++ = NODEI_ASK_WRITE;
+    *p++ = NODEI_REQUEST_WRITE;
     *p++ = (uint8_t)what->consistency;
     *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |
                      (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
@@ -602,35 +603,35 @@ static int write_at_owner(struct node_session *session, const struct base_table 
     p = base_put_varint(p, what->condition.len);
     const struct base_slice parts[] = {
         {head, (size_t)(p - head)}, what->condition, what->mutations};
-    base_buf_init(&answer, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
     const bool again = !what->condition.len && !nodei_is_counter_write(session, table);
     int rc = node_enable_writes(session->node, err);
     if (rc == BASE_OK)
-        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), again, &answer,
+        rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), again, &response,
                               &body, err);
     if (rc == BASE_E_CONDITION && current && base_buf_put_slice(current, body) != BASE_OK)
         rc = base_err_set(err, BASE_E_NOMEM,
                           "nothing was written; out of memory while returning the current values "
                           "for the condition");
-    base_buf_fini(&answer);
+    base_buf_fini(&response);
     return rc;
 }
 
 static int change_at_owner(struct node *node, const struct base_change *change,
                            struct base_err *err)
 {
-    const uint8_t what = NODEI_ASK_CHANGE;
-    struct base_buf request, answer;
+    const uint8_t what = NODEI_REQUEST_CHANGE;
+    struct base_buf request, response;
     struct base_slice body;
     base_buf_init(&request, SIZE_MAX / 2);
-    base_buf_init(&answer, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
     int rc = base_change_encode(change, &request);
     const struct base_slice parts[] = {{&what, 1}, base_buf_view(&request)};
     rc = rc == BASE_OK
-             ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &answer, &body, err)
+             ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &response, &body, err)
              : base_err_set(err, rc, "schema change: %s", base_err_words(rc));
     base_buf_fini(&request);
-    base_buf_fini(&answer);
+    base_buf_fini(&response);
     return rc;
 }
 
@@ -644,10 +645,10 @@ struct owner_pages {
     struct base_slice part; /* the entire request */
     int consistency;
     /* Double buffering: the owner produces the next page while the current one is read. */
-    struct base_buf answers[2];
+    struct base_buf responses[2];
     int at;
-    struct call call; /* in flight if `asked` is set */
-    bool asked;
+    struct call call; /* in flight if `requested` is set */
+    bool requested;
     struct base_buf after; /* the position after which the next page starts */
 };
 
@@ -659,10 +660,10 @@ static struct owner_pages *of_owner(struct nodei_pages *pages)
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
     struct owner_pages *p = of_owner(pages);
-    if (p->asked)
+    if (p->requested)
         return BASE_OK;
     base_buf_reset(&p->request);
-    int rc = base_buf_put_u8(&p->request, NODEI_ASK_PAGE);
+    int rc = base_buf_put_u8(&p->request, NODEI_REQUEST_PAGE);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&p->request, (uint8_t)p->consistency);
     if (rc == BASE_OK)
@@ -673,7 +674,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     p->call = (struct call){
         .node = p->session->node, .session = p->session, .parts = &p->part, .count = 1};
     rc = begin_call(&p->call, err);
-    p->asked = rc == BASE_OK;
+    p->requested = rc == BASE_OK;
     return rc;
 }
 
@@ -697,19 +698,19 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
                      struct base_err *err)
 {
     struct owner_pages *p = of_owner(pages);
-    struct base_buf *answer = &p->answers[p->at ^= 1];
+    struct base_buf *response = &p->responses[p->at ^= 1];
     struct base_page_end end;
     bool first = !p->command.after_pkey.len;
-    int rc = end_call(&p->call, answer, err);
-    p->asked = false;
+    int rc = end_call(&p->call, response, err);
+    p->requested = false;
     while (rc == BASE_E_CLOSED) {
         rc = request_page(pages, err);
         if (rc == BASE_OK)
-            rc = end_call(&p->call, answer, err);
-        p->asked = false;
+            rc = end_call(&p->call, response, err);
+        p->requested = false;
     }
     if (rc == BASE_OK)
-        rc = parse_response(answer, page, err);
+        rc = parse_response(response, page, err);
     if (rc == BASE_OK && !base_page_check(*page, p->command.cmd.reversed, &end))
         rc = base_err_set(err, BASE_E_CORRUPT,
                           "malformed result page from the process that owns the data directory");
@@ -726,18 +727,18 @@ static void close_pages(struct nodei_pages *pages)
 {
     struct owner_pages *p = of_owner(pages);
     struct base_err err = {0};
-    if (p->asked)
-        (void)end_call(&p->call, &p->answers[0], &err);
-    p->asked = false;
+    if (p->requested)
+        (void)end_call(&p->call, &p->responses[0], &err);
+    p->requested = false;
 }
 
 static void free_pages(struct nodei_pages *pages)
 {
     struct owner_pages *p = of_owner(pages);
-    BASE_ASSERT(!p->asked);
+    BASE_ASSERT(!p->requested);
     base_buf_fini(&p->request);
-    base_buf_fini(&p->answers[0]);
-    base_buf_fini(&p->answers[1]);
+    base_buf_fini(&p->responses[0]);
+    base_buf_fini(&p->responses[1]);
     base_buf_fini(&p->after);
     free(p);
 }
@@ -751,7 +752,7 @@ static struct owner_pages *pages_new(struct node_session *session)
         return NULL;
     nodei_pages_init(&p->pages, &pages_ops);
     p->session = session;
-    struct base_buf *const bufs[] = {&p->request, &p->answers[0], &p->answers[1], &p->after};
+    struct base_buf *const bufs[] = {&p->request, &p->responses[0], &p->responses[1], &p->after};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], SIZE_MAX / 2);
     return p;

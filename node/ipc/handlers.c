@@ -162,10 +162,10 @@ static int handle_page(struct nodei_handler *a, struct base_reader *in, struct b
 
 /* Validates the encoding and the number of the mutations, and sets *table to the table of the first
  * one. */
-static int check_mutations(const struct base_schema *schema, const struct base_write *what,
+static int check_mutations(const struct base_schema *schema, const struct base_write *spec,
                            const struct base_table **table, struct base_err *err)
 {
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     size_t count = 0;
     *table = NULL;
@@ -175,7 +175,7 @@ static int check_mutations(const struct base_schema *schema, const struct base_w
         if (count == 0)
             *table = base_schema_table_by_id(schema, m.table_id);
     }
-    if (count == 0 || count != what->mutation_count)
+    if (count == 0 || count != spec->mutation_count)
         return base_err_set(err, BASE_E_CORRUPT, "write: mutation count mismatch");
     return *table ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
 }
@@ -183,26 +183,26 @@ static int check_mutations(const struct base_schema *schema, const struct base_w
 static int handle_write(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
                         struct base_err *err)
 {
-    struct base_write what = {0};
+    struct base_write spec = {0};
     const struct base_table *table;
     uint8_t consistency, flags;
     uint64_t count;
     if (!base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
-        !base_get_varint(in, &count) || !base_get_bytes(in, &what.condition))
+        !base_get_varint(in, &count) || !base_get_bytes(in, &spec.condition))
         return base_err_set(err, BASE_E_CORRUPT, "write: truncated request");
-    what.consistency = consistency;
-    what.logged = flags & NODEI_WRITE_LOGGED;
-    what.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
-    what.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
-    what.mutation_count = (size_t)count;
-    what.mutations = base_slice(in->p, base_reader_left(in));
-    int rc = nodei_check_consistency(what.consistency, true, err);
+    spec.consistency = consistency;
+    spec.logged = flags & NODEI_WRITE_LOGGED;
+    spec.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
+    spec.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
+    spec.mutation_count = (size_t)count;
+    spec.mutations = base_slice(in->p, base_reader_left(in));
+    int rc = nodei_check_consistency(spec.consistency, true, err);
     if (rc != BASE_OK)
         return rc;
     struct base_schema *schema = node_schema(a->node);
-    rc = check_mutations(schema, &what, &table, err);
+    rc = check_mutations(schema, &spec, &table, err);
     if (rc == BASE_OK)
-        rc = a->backend->write(a->session, table, &what, flags & NODEI_WRITE_DURABLE, out, err);
+        rc = a->backend->write(a->session, table, &spec, flags & NODEI_WRITE_DURABLE, out, err);
     base_schema_release(schema);
     return rc;
 }
@@ -254,29 +254,29 @@ static int dispatch_request(struct nodei_handler *a, struct base_slice request,
                             struct base_buf *out, struct base_err *err)
 {
     struct base_reader in = base_reader(request);
-    uint8_t what = 0;
-    if (!base_get_u8(&in, &what))
+    uint8_t spec = 0;
+    if (!base_get_u8(&in, &spec))
         return base_err_set(err, BASE_E_CORRUPT, "empty request");
-    switch (what) {
-    case NODEI_ASK_SCHEMA:
+    switch (spec) {
+    case NODEI_REQUEST_SCHEMA:
         return handle_schema(a, out, err);
-    case NODEI_ASK_PAGE:
+    case NODEI_REQUEST_PAGE:
         return handle_page(a, &in, out, err);
-    case NODEI_ASK_WRITE:
+    case NODEI_REQUEST_WRITE:
         return handle_write(a, &in, out, err);
-    case NODEI_ASK_CHANGE:
+    case NODEI_REQUEST_CHANGE:
         return handle_change(a, &in, err);
-    case NODEI_ASK_ADMIN:
+    case NODEI_REQUEST_ADMIN:
         return handle_admin(a, &in, out, err);
-    case NODEI_ASK_TRANSACTION:
+    case NODEI_REQUEST_TRANSACTION:
         return nodei_handle_transaction(a, &in, out, err);
-    case NODEI_ASK_AVAILABLE:
+    case NODEI_REQUEST_AVAILABLE:
         return nodei_handle_available(a, &in, out, err);
-    case NODEI_ASK_TIMESTAMP:
+    case NODEI_REQUEST_TIMESTAMP:
         nodei_timestamps_renew(a->node);
         return BASE_OK;
     default:
-        return base_err_set(err, BASE_E_VERSION, "unknown request type %u", what);
+        return base_err_set(err, BASE_E_VERSION, "unknown request type %u", spec);
     }
 }
 
@@ -309,7 +309,7 @@ int nodei_handle_request(struct nodei_handler *a, struct base_slice request, str
 }
 
 int nodei_handle_locally(struct node *node, const struct base_slice *parts, size_t count,
-                         struct base_buf *answer, struct base_err *err)
+                         struct base_buf *response, struct base_err *err)
 {
     struct nodei_handler handler;
     struct base_buf request;
@@ -318,7 +318,7 @@ int nodei_handle_locally(struct node *node, const struct base_slice *parts, size
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = base_buf_put_slice(&request, parts[i]);
     if (rc == BASE_OK)
-        rc = nodei_handle_request(&handler, base_buf_view(&request), answer);
+        rc = nodei_handle_request(&handler, base_buf_view(&request), response);
     nodei_handler_fini(&handler);
     base_buf_fini(&request);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_words(rc));

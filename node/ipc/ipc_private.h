@@ -19,19 +19,19 @@
  * (varint length, bytes) unless the code is OK, and a body. The comments below give the format as
  * "request -> response body". */
 enum nodei_ipc_request {
-    NODEI_ASK_SCHEMA = 1, /* empty -> output of base_schema_encode() */
-    NODEI_ASK_PAGE,       /* consistency u8, encoded base_command -> a page (base/page/page.h) */
+    NODEI_REQUEST_SCHEMA = 1, /* empty -> output of base_schema_encode() */
+    NODEI_REQUEST_PAGE, /* consistency u8, encoded base_command -> a page (base/page/page.h) */
     /* consistency u8, flags u8, count varint, condition (varint length, bytes), mutations -> the
      * current values if the code is CONDITION, otherwise empty */
-    NODEI_ASK_WRITE,
-    NODEI_ASK_CHANGE, /* output of base_change_encode() -> empty */
-    NODEI_ASK_ADMIN,  /* command and arguments, each as varint length, bytes, NUL -> JSON */
+    NODEI_REQUEST_WRITE,
+    NODEI_REQUEST_CHANGE, /* output of base_change_encode() -> empty */
+    NODEI_REQUEST_ADMIN,  /* command and arguments, each as varint length, bytes, NUL -> JSON */
     /* empty -> empty; extends the timestamp limit to cover the timestamps issued */
-    NODEI_ASK_TIMESTAMP,
-    NODEI_ASK_TRANSACTION, /* see transact.c */
+    NODEI_REQUEST_TIMESTAMP,
+    NODEI_REQUEST_TRANSACTION, /* see transact.c */
     /* consistency u8, all_partitions u8, table id, partition key -> all_partitions u8,
      * cluster_size_max varint (struct nodei_availability) */
-    NODEI_ASK_AVAILABLE,
+    NODEI_REQUEST_AVAILABLE,
 };
 enum {
     NODEI_WRITE_LOGGED = 1,
@@ -70,7 +70,7 @@ BASE_MUST int nodei_handle_request(struct nodei_handler *a, struct base_slice qu
 
 /* Handles the request that consists of `parts` on a node in this process. */
 BASE_MUST int nodei_handle_locally(struct node *node, const struct base_slice *parts, size_t count,
-                                   struct base_buf *answer, struct base_err *err);
+                                   struct base_buf *response, struct base_err *err);
 
 /* The secondary instance of a reader (secondary.c). All but _free are thread-safe. `reader`
  * supplies the directory and the settings, and must outlive the instance. */
@@ -85,22 +85,22 @@ uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s);
 /* Refreshes the instance and handles a request on it. */
 BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,
                                      const struct base_slice *parts, size_t count,
-                                     struct base_buf *answer, struct base_err *err);
+                                     struct base_buf *response, struct base_err *err);
 
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
 bool nodei_ipc_admits(const struct node *node, uid_t server, uid_t client);
 
-/* Sends a request to the owner and waits for the complete response. *body points into `answer`. If
+/* Sends a request to the owner and waits for the complete response. *body points into `response`. If
  * the owner exits while it has the request, resends it to the next owner when `again` is set, and
  * returns UNKNOWN otherwise. `session` is checked for interrupts and may be NULL. (client.c) */
 BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
                                const struct base_slice *parts, size_t count, bool again,
-                               struct base_buf *answer, struct base_slice *body,
+                               struct base_buf *response, struct base_slice *body,
                                struct base_err *err);
 /* The owner's and the client's side of nodei_backend.transact. (transact.c) */
 BASE_MUST int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
-BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct base_transaction *what,
+BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct base_transaction *spec,
                                       struct base_err *err);
 
 /* The owner's and the client's side of nodei_backend.check_available. (availability.c) */

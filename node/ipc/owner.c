@@ -262,27 +262,27 @@ static bool do_handshake(struct client_conn *v, int refused, struct base_err *er
 static void serve_requests(struct client_conn *v)
 {
     struct nodei_handler handler;
-    struct base_buf request, answer;
+    struct base_buf request, response;
     struct base_err err = {0};
     base_buf_init(&request, (size_t)1 << 30);
-    base_buf_init(&answer, (size_t)1 << 30);
+    base_buf_init(&response, (size_t)1 << 30);
     int rc = nodei_handler_init(&handler, v->sharing->node, &err);
     while (rc == BASE_OK) {
         base_buf_reset(&request);
         rc = nodei_channel_receive(&v->channel, &request, NULL, &err);
         if (rc == BASE_OK)
-            rc = nodei_handle_request(&handler, base_buf_view(&request), &answer);
-        struct base_slice all = base_buf_view(&answer);
+            rc = nodei_handle_request(&handler, base_buf_view(&request), &response);
+        struct base_slice all = base_buf_view(&response);
         if (rc == BASE_OK)
             rc = nodei_channel_send(&v->channel, &all, 1, NULL, &err);
         if (request.cap > KEEP_BYTES)
             base_buf_fini(&request);
-        if (answer.cap > KEEP_BYTES)
-            base_buf_fini(&answer);
+        if (response.cap > KEEP_BYTES)
+            base_buf_fini(&response);
     }
     nodei_handler_fini(&handler);
     base_buf_fini(&request);
-    base_buf_fini(&answer);
+    base_buf_fini(&response);
 }
 
 static void remove_client(struct client_conn *v)
@@ -340,8 +340,8 @@ static int check_client_limits(const struct nodei_sharing *sharing, pid_t pid, s
 static struct client_conn *accept_client(struct nodei_sharing *sharing, int *refused,
                                          struct base_err *err)
 {
-    struct ucred who = {.pid = 0};
-    socklen_t len = sizeof who;
+    struct ucred peer_cred = {.pid = 0};
+    socklen_t len = sizeof peer_cred;
     int socket = accept4(sharing->listener, NULL, NULL, SOCK_CLOEXEC);
     *refused = BASE_OK;
     if (socket < 0) { /* the connection stays pending, so epoll reports it again at once */
@@ -350,14 +350,14 @@ static struct client_conn *accept_client(struct nodei_sharing *sharing, int *ref
         return NULL;
     }
     struct client_conn *v = calloc(1, sizeof *v);
-    if (!v || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &who, &len) != 0 ||
-        !nodei_ipc_admits(sharing->node, geteuid(), who.uid)) {
+    if (!v || getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer_cred, &len) != 0 ||
+        !nodei_ipc_admits(sharing->node, geteuid(), peer_cred.uid)) {
         close(socket);
         free(v);
         return NULL;
     }
-    *v = (struct client_conn){.sharing = sharing, .pid = who.pid, .socket = socket};
-    *refused = check_client_limits(sharing, who.pid, err);
+    *v = (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .socket = socket};
+    *refused = check_client_limits(sharing, peer_cred.pid, err);
     v->prev = &sharing->clients;
     v->next = sharing->clients;
     if (v->next)
@@ -388,12 +388,12 @@ static void start_client(struct nodei_sharing *sharing)
 }
 
 /* Hangs up the channel of a client that has disconnected, to wake its thread. That thread may
- * already have ended and freed `who`, so the pointer is looked up in the list first. */
-static void hang_up(struct nodei_sharing *sharing, const void *who)
+ * already have ended and freed `peer_cred`, so the pointer is looked up in the list first. */
+static void hang_up(struct nodei_sharing *sharing, const void *peer_cred)
 {
     pthread_mutex_lock(&sharing->mutex);
     for (struct client_conn *v = sharing->clients; v; v = v->next)
-        if (v == who && v->has_channel)
+        if (v == peer_cred && v->has_channel)
             nodei_channel_hang_up(&v->channel);
     pthread_mutex_unlock(&sharing->mutex);
 }

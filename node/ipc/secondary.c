@@ -278,7 +278,7 @@ uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s)
 }
 
 int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,
-                           const struct base_slice *parts, size_t count, struct base_buf *answer,
+                           const struct base_slice *parts, size_t count, struct base_buf *response,
                            struct base_err *err)
 {
     int rc;
@@ -291,7 +291,7 @@ int nodei_secondary_handle(struct nodei_secondary *s, const struct node *reader,
         rc = check_not_replaced(s, err);
     }
     if (rc == BASE_OK)
-        rc = nodei_handle_locally(s->node, parts, count, answer, err);
+        rc = nodei_handle_locally(s->node, parts, count, response, err);
     pthread_rwlock_unlock(&s->lock);
     return rc;
 }

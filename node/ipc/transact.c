@@ -5,7 +5,7 @@
  * the transaction again.
  *
  * A request consists of:
- *  - NODEI_ASK_TRANSACTION
+ *  - NODEI_REQUEST_TRANSACTION
  *  - flags u8. Bit 0: a digest follows. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM,
  *    which an older owner also accepts.
  *  - optionally, the digest of the pages that the client has seen (16 bytes)
@@ -38,7 +38,7 @@ enum { HAS_DIGEST = 0x01, LEVEL_SHIFT = 4 };
 /* Owner side. */
 
 struct txn_request {
-    struct base_transaction what;
+    struct base_transaction spec;
     const uint8_t *known; /* digest of the pages that the client has seen, or NULL */
     struct base_slice mutations;
     size_t mutation_count;
@@ -128,7 +128,7 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
 static int get_mutations(struct nodei_handler *a, struct base_reader *in,
                          struct txn_request *txn_request, struct base_err *err)
 {
-    struct base_transaction *t = &txn_request->what;
+    struct base_transaction *t = &txn_request->spec;
     uint64_t count;
     size_t n = 0;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
@@ -156,22 +156,22 @@ static int get_mutations(struct nodei_handler *a, struct base_reader *in,
 int nodei_handle_transaction(struct nodei_handler *a, struct base_reader *in, struct base_buf *out,
                              struct base_err *err)
 {
-    struct txn_request txn_request = {.what.decide = validate_reads, .out = out, .start = out->len};
+    struct txn_request txn_request = {.spec.decide = validate_reads, .out = out, .start = out->len};
     struct base_slice digest;
     uint8_t flags;
-    txn_request.what.ctx = &txn_request;
+    txn_request.spec.ctx = &txn_request;
     if (!base_get_u8(in, &flags) || flags % (1 << LEVEL_SHIFT) > HAS_DIGEST ||
         (flags & HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
     txn_request.known = flags & HAS_DIGEST ? digest.data : NULL;
-    txn_request.what.consistency =
+    txn_request.spec.consistency =
         flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
     struct base_schema *schema = node_schema(a->node);
-    int rc = get_reads(a, schema, in, &txn_request.what, err);
+    int rc = get_reads(a, schema, in, &txn_request.spec, err);
     if (rc == BASE_OK)
         rc = get_mutations(a, in, &txn_request, err);
     if (rc == BASE_OK)
-        rc = a->backend->transact(a->session, &txn_request.what, err);
+        rc = a->backend->transact(a->session, &txn_request.spec, err);
     base_schema_release(schema);
     return rc;
 }
@@ -234,11 +234,11 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
 {
     struct node *node = session->node;
     const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
-    uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_ASK_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
-    struct base_buf reads, answer;
+    uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_REQUEST_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
+    struct base_buf reads, response;
     struct base_slice body;
     base_buf_init(&reads, SIZE_MAX / 2);
-    base_buf_init(&answer, SIZE_MAX / 2);
+    base_buf_init(&response, SIZE_MAX / 2);
     t->mutation_count = 0;
     int rc = put_reads(t, &reads, err);
     while (rc == BASE_OK) {
@@ -248,7 +248,8 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
             base_buf_view(&reads),
             {count, (size_t)(base_put_varint(count, t->mutation_count) - count)},
             known ? t->mutations : (struct base_slice){0}};
-        rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &answer, &body, err);
+        rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &response, &body,
+                              err);
         if (rc == BASE_OK && body.len == 0)
             rc = base_err_set(err, BASE_E_CORRUPT,
                               "malformed response from the process that owns the data directory");
@@ -267,6 +268,6 @@ int nodei_transact_at_owner(struct node_session *session, struct base_transactio
                               "same rows; nothing was written");
     }
     base_buf_fini(&reads);
-    base_buf_fini(&answer);
+    base_buf_fini(&response);
     return rc;
 }

@@ -160,9 +160,9 @@ static void *lane_main(void *arg)
         }
         lane->stats.steps++;
         pthread_mutex_unlock(&lane->mutex);
-        enum base_step answer = job->step(job);
+        enum base_step step_result = job->step(job);
         pthread_mutex_lock(&lane->mutex);
-        switch (answer) {
+        switch (step_result) {
         case BASE_STEP_DONE:
             lane->stats.pending--;
             lane->stats.completed++;

@@ -84,7 +84,7 @@ struct loop_write {
     struct repl_write repl;
     struct nodei_client *client;
     struct cql_write *write;
-    bool in_call, answered;
+    bool in_call, completed;
 };
 
 static void write_take(struct loop_write *w)
@@ -99,7 +99,7 @@ static void write_take(struct loop_write *w)
 static void write_done(struct repl_write *repl)
 {
     struct loop_write *w = BASE_CONTAINER(repl, struct loop_write, repl);
-    w->answered = true;
+    w->completed = true;
     /* On STALE the statement is bound again, and may then match a new table. */
     if (repl->outcome.rc != BASE_E_STALE)
         nodei_write_check_dropped(w->client->node, repl);
@@ -118,10 +118,10 @@ static void write_done(struct repl_write *repl)
 /* Adds the replicas of each written partition to the trace. */
 static void trace_write(struct nodei_client *client, const struct cql_write *write)
 {
-    struct base_reader in = base_reader(write->what.mutations);
+    struct base_reader in = base_reader(write->spec.mutations);
     struct base_mutation m;
     for (size_t i = 0;
-         client->trace && i < write->what.mutation_count && base_mutation_decode(&in, &m); i++) {
+         client->trace && i < write->spec.mutation_count && base_mutation_decode(&in, &m); i++) {
         const struct base_table *table =
             base_schema_table_by_id(repl_schema(client->node->cluster->repl), m.table_id);
         if (table)
@@ -129,10 +129,10 @@ static void trace_write(struct nodei_client *client, const struct cql_write *wri
     }
 }
 
-static enum cql_answer loop_write(struct cql_ports *ports, struct cql_write *write)
+static enum cql_progress loop_write(struct cql_ports *ports, struct cql_write *write)
 {
     write->rc = client_of(ports)->node->cluster->guard->may_write(
-        client_of(ports), write->what.mutations, write->what.mutation_count, &write->err);
+        client_of(ports), write->spec.mutations, write->spec.mutation_count, &write->err);
     if (write->rc != BASE_OK)
         return CQL_DONE;
     trace_write(client_of(ports), write);
@@ -144,13 +144,13 @@ static enum cql_answer loop_write(struct cql_ports *ports, struct cql_write *wri
     w->client = client_of(ports);
     w->write = write;
     write->state = w;
-    w->repl = (struct repl_write){.what = write->what, .done = write_done};
+    w->repl = (struct repl_write){.spec = write->spec, .done = write_done};
     w->in_call = true;
     uint64_t observer = nodei_trace_watch(w->client);
     nodei_write_start(w->client->node->cluster, &w->repl);
     repl_trace_observer_set(w->client->node->cluster->repl, observer);
     w->in_call = false;
-    if (!w->answered)
+    if (!w->completed)
         return CQL_PENDING;
     write_take(w);
     return CQL_DONE;
@@ -162,7 +162,7 @@ struct loop_transaction {
     struct nodei_transaction inner;
     struct nodei_client *client;
     struct cql_transaction *transaction;
-    bool in_call, answered;
+    bool in_call, completed;
 };
 
 static void transaction_take(struct loop_transaction *t)
@@ -177,7 +177,7 @@ static void transaction_take(struct loop_transaction *t)
 static void transaction_done(struct nodei_transaction *inner)
 {
     struct loop_transaction *t = BASE_CONTAINER(inner, struct loop_transaction, inner);
-    t->answered = true;
+    t->completed = true;
     if (t->in_call)
         return;
     struct cql_transaction *transaction = t->transaction;
@@ -185,15 +185,15 @@ static void transaction_done(struct nodei_transaction *inner)
     transaction->ready(transaction);
 }
 
-static enum cql_answer loop_transact(struct cql_ports *ports, struct cql_transaction *transaction)
+static enum cql_progress loop_transact(struct cql_ports *ports, struct cql_transaction *transaction)
 {
     struct nodei_client *client = client_of(ports);
-    const struct base_transaction *what = &transaction->what;
+    const struct base_transaction *spec = &transaction->spec;
     transaction->rc = client->node->cluster->guard->may_write(
-        client, transaction->what.footprint, transaction->written_count, &transaction->err);
-    for (size_t i = 0; transaction->rc == BASE_OK && i < what->read_count; i++)
+        client, transaction->spec.footprint, transaction->written_count, &transaction->err);
+    for (size_t i = 0; transaction->rc == BASE_OK && i < spec->read_count; i++)
         transaction->rc =
-            client->node->cluster->guard->may_read(client, what->reads[i].table, &transaction->err);
+            client->node->cluster->guard->may_read(client, spec->reads[i].table, &transaction->err);
     if (transaction->rc != BASE_OK)
         return CQL_DONE;
     struct loop_transaction *t = calloc(1, sizeof *t);
@@ -201,7 +201,7 @@ static enum cql_answer loop_transact(struct cql_ports *ports, struct cql_transac
         transaction->rc = base_err_no_memory(&transaction->err, "transaction");
         return CQL_DONE;
     }
-    *t = (struct loop_transaction){.inner = {.what = &transaction->what, .done = transaction_done},
+    *t = (struct loop_transaction){.inner = {.spec = &transaction->spec, .done = transaction_done},
                                    .client = client,
                                    .transaction = transaction,
                                    .in_call = true};
@@ -210,7 +210,7 @@ static enum cql_answer loop_transact(struct cql_ports *ports, struct cql_transac
     nodei_transaction_start(client->node->cluster, &t->inner);
     repl_trace_observer_set(client->node->cluster->repl, observer);
     t->in_call = false;
-    if (!t->answered)
+    if (!t->completed)
         return CQL_PENDING;
     transaction_take(t);
     return CQL_DONE;
@@ -226,7 +226,7 @@ struct loop_change {
     struct base_schema *schema;
     struct cql_ddl ddl;
     int tries;
-    bool in_call, answered;
+    bool in_call, completed;
 };
 
 static void change_free(struct loop_change *c)
@@ -254,7 +254,7 @@ static bool change_begin(struct loop_change *c)
     admin->rc = nodei_admin_analyze(node, admin, &context, &c->arena, &c->ddl, &admin->err);
     if (admin->rc != BASE_OK || c->ddl.nothing)
         return false;
-    c->answered = false;
+    c->completed = false;
     c->in_call = true;
     nodei_change_start(node, &c->change, &c->ddl.change);
     c->in_call = false;
@@ -279,7 +279,7 @@ static bool change_take(struct loop_change *c)
 static bool change_run(struct loop_change *c)
 {
     while (change_begin(c)) {
-        if (!c->answered)
+        if (!c->completed)
             return false;
         if (change_take(c))
             return true;
@@ -290,7 +290,7 @@ static bool change_run(struct loop_change *c)
 static void change_done(struct nodei_change *change)
 {
     struct loop_change *c = BASE_CONTAINER(change, struct loop_change, change);
-    c->answered = true;
+    c->completed = true;
     if (c->in_call || (!change_take(c) && !change_run(c)))
         return;
     struct cql_admin *admin = c->admin;
@@ -298,7 +298,7 @@ static void change_done(struct nodei_change *change)
     admin->ready(admin);
 }
 
-static enum cql_answer change_schema(struct nodei_client *client, struct cql_admin *admin)
+static enum cql_progress change_schema(struct nodei_client *client, struct cql_admin *admin)
 {
     struct loop_change *c = calloc(1, sizeof *c);
     if (!c) {
@@ -315,7 +315,7 @@ static enum cql_answer change_schema(struct nodei_client *client, struct cql_adm
     return CQL_DONE;
 }
 
-static enum cql_answer loop_admin(struct cql_ports *ports, struct cql_admin *admin)
+static enum cql_progress loop_admin(struct cql_ports *ports, struct cql_admin *admin)
 {
     struct nodei_client *client = client_of(ports);
     switch (cql_statement_kind(admin->statement)) {

@@ -17,7 +17,7 @@ struct cql_outcome nodei_loop_outcome(const struct node *node, const struct repl
 int nodei_loop_error(const struct repl_outcome *o, struct base_err *err);
 
 /* These implement read_next and read_close of struct cql_port_ops. */
-enum cql_answer nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read);
+enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read);
 void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read);
 
 #endif

@@ -38,7 +38,7 @@ struct nodei_loop_read {
     bool rows_open;
     bool wants_page; /* the next step is to request a page */
     bool page_due;   /* a page was requested and has not been opened yet */
-    bool in_call, answered;
+    bool in_call, completed;
 };
 
 /* Estimates the size of the next page in bytes. */
@@ -65,7 +65,7 @@ static void go(struct nodei_read_ticket *ticket)
 static void page_done(struct repl_read *repl)
 {
     struct nodei_loop_read *r = BASE_CONTAINER(repl, struct nodei_loop_read, repl);
-    r->answered = true;
+    r->completed = true;
     if (!r->in_call)
         r->read->ready(r->read);
 }
@@ -85,7 +85,7 @@ static bool request_page(struct nodei_loop_read *r)
         return false;
     r->known = true;
     r->wants_page = false;
-    r->answered = false;
+    r->completed = false;
     r->page_due = true;
     r->in_call = true;
     uint64_t observer = nodei_trace_watch(r->client);
@@ -95,7 +95,7 @@ static bool request_page(struct nodei_loop_read *r)
         repl_read_next(repl, &r->repl);
     repl_trace_observer_set(repl, observer);
     r->in_call = false;
-    return r->answered;
+    return r->completed;
 }
 
 static int take_page(struct nodei_loop_read *r, struct base_err *err)
@@ -120,7 +120,7 @@ static int take_page(struct nodei_loop_read *r, struct base_err *err)
 }
 
 /* Produces the next row, and requests a page whenever the current one is exhausted. */
-static enum cql_answer next_row(struct nodei_loop_read *r)
+static enum cql_progress next_row(struct nodei_loop_read *r)
 {
     struct cql_read *read = r->read;
     for (;;) {
@@ -184,13 +184,13 @@ static int open_system(struct nodei_loop_read *r, struct base_err *err)
 }
 
 /* Produces the next row unless read admission makes the read yield. */
-static enum cql_answer step(struct nodei_loop_read *r)
+static enum cql_progress step(struct nodei_loop_read *r)
 {
     return nodei_read_step(&r->client->node->cluster->read_admission, &r->ticket) ? next_row(r)
                                                                                   : CQL_PENDING;
 }
 
-static enum cql_answer read_open(struct nodei_client *client, struct cql_read *read)
+static enum cql_progress read_open(struct nodei_client *client, struct cql_read *read)
 {
     struct nodei_loop_read *r = take_read(client->node->cluster);
     if (!r) {
@@ -219,7 +219,7 @@ static enum cql_answer read_open(struct nodei_client *client, struct cql_read *r
     return step(r);
 }
 
-enum cql_answer nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read)
+enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read)
 {
     struct nodei_client *client = BASE_CONTAINER(ports, struct nodei_client, ports);
     struct nodei_loop_read *r = read->state;

@@ -19,7 +19,7 @@ struct nodei_authorizer {
                       struct base_slice keyspace, struct base_err *err);
     /* Executes CREATE, ALTER, DROP or LIST of roles and users on the loop's thread, with the
      * contract of cql_port_ops.admin. */
-    enum cql_answer (*administer)(struct nodei_client *client, struct cql_admin *admin);
+    enum cql_progress (*administer)(struct nodei_client *client, struct cql_admin *admin);
 };
 
 #endif

@@ -115,7 +115,7 @@ static int session_read_open(struct node_session *session, struct cql_read *read
     return rc;
 }
 
-static enum cql_answer session_read_next(struct cql_ports *ports, struct cql_read *read)
+static enum cql_progress session_read_next(struct cql_ports *ports, struct cql_read *read)
 {
     read->row = (struct base_live_row){0};
     read->rc = BASE_OK;
@@ -144,19 +144,19 @@ static void session_read_close(struct cql_ports *ports, struct cql_read *read)
 
 /* Writes. */
 
-static enum cql_answer session_write(struct cql_ports *ports, struct cql_write *write)
+static enum cql_progress session_write(struct cql_ports *ports, struct cql_write *write)
 {
     struct node_session *session = session_of(ports);
-    struct base_write what = write->what;
+    struct base_write spec = write->spec;
     if (session->txn.open) /* a write that is kept by reference would skip the early checks */
-        what.bytes = NULL;
-    write->rc = node_write(session, write->table, &what, &write->current, &write->err);
+        spec.bytes = NULL;
+    write->rc = node_write(session, write->table, &spec, &write->current, &write->err);
     return CQL_DONE;
 }
 
-static enum cql_answer session_transact(struct cql_ports *ports, struct cql_transaction *t)
+static enum cql_progress session_transact(struct cql_ports *ports, struct cql_transaction *t)
 {
-    t->rc = nodei_transact(session_of(ports), &t->what, &t->err);
+    t->rc = nodei_transact(session_of(ports), &t->spec, &t->err);
     return CQL_DONE;
 }
 
@@ -226,7 +226,7 @@ static int run_roles(struct node_session *session, struct cql_admin *admin)
     return admin->rc;
 }
 
-static enum cql_answer session_admin(struct cql_ports *ports, struct cql_admin *admin)
+static enum cql_progress session_admin(struct cql_ports *ports, struct cql_admin *admin)
 {
     struct node_session *session = session_of(ports);
     switch (cql_statement_kind(admin->statement)) {
@@ -444,8 +444,8 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
         exec->rc =
             query->client.session->node->backend->query(query->client.session, query->text, exec);
     } else {
-        enum cql_answer answer = cql_exec_start(exec);
-        BASE_ASSERT(answer == CQL_DONE);
+        enum cql_progress progress = cql_exec_start(exec);
+        BASE_ASSERT(progress == CQL_DONE);
     }
     return finish(query, result, err);
 }
@@ -457,7 +457,7 @@ struct loop_run {
     struct nodei_client client;
     struct nodei_reader reader;
     struct node_query *query;
-    struct nodei_query_client *who;
+    struct nodei_query_client *caller;
     sem_t done;
 };
 
@@ -472,31 +472,31 @@ static void loop_run_start(struct net_task *task)
 {
     struct loop_run *run = BASE_CONTAINER(task, struct loop_run, task);
     struct cql_exec *exec = &run->query->exec;
-    const struct nodei_query_client *who = run->who;
+    const struct nodei_query_client *caller = run->caller;
     nodei_client_init_on_loop(&run->client, run->query->client.session->node);
     snprintf(run->client.keyspace, sizeof run->client.keyspace, "%s",
              run->query->client.session->keyspace);
-    run->client.principal = who->principal;
+    run->client.principal = caller->principal;
     run->client.reader = &run->reader;
     exec->ports = &run->client.ports;
     exec->done = loop_run_end;
     exec->ctx = run;
-    exec->rc = who->traced ? nodei_trace_begin(&run->client, run->query->text, &run->who->trace_id,
-                                               &exec->err)
-                           : BASE_OK;
+    exec->rc = caller->traced ? nodei_trace_begin(&run->client, run->query->text,
+                                                  &run->caller->trace_id, &exec->err)
+                              : BASE_OK;
     nodei_trace_describe(&run->client, "Execute CQL3 query", exec->consistency,
                          exec->serial_consistency, exec->page_size);
     if (exec->rc != BASE_OK || cql_exec_start(exec) == CQL_DONE)
         loop_run_end(exec);
 }
 
-int nodei_query_run_for(struct node_query *query, struct nodei_query_client *who,
+int nodei_query_run_for(struct node_query *query, struct nodei_query_client *caller,
                         const struct cql_value *values, size_t value_count,
                         const struct node_query_options *options, const struct cql_result **result,
                         struct base_err *err)
 {
     struct node *node = query->client.session->node;
-    struct loop_run run = {.task.run = loop_run_start, .query = query, .who = who};
+    struct loop_run run = {.task.run = loop_run_start, .query = query, .caller = caller};
     *result = NULL;
     int rc = nodei_check_usable(node, err);
     if (rc == BASE_OK && !node->cluster)

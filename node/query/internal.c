@@ -57,9 +57,9 @@ static int prepare(struct nodei_query *query, const char *text)
     return rc;
 }
 
-enum cql_answer nodei_query_start(struct nodei_query *query, struct node *node, const char *text,
-                                  const struct cql_value *values, size_t value_count,
-                                  int consistency)
+enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node, const char *text,
+                                    const struct cql_value *values, size_t value_count,
+                                    int consistency)
 {
     query->err = (struct base_err){0};
     query->outcome = (struct cql_outcome){0};

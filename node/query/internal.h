@@ -24,9 +24,9 @@ struct nodei_query {
 };
 /* Prepares and starts `text`, which must be valid CQL. Copies `values` and their bytes. Returns
  * CQL_DONE if the query has finished, or CQL_PENDING if query->done will be called. */
-enum cql_answer nodei_query_start(struct nodei_query *query, struct node *node, const char *text,
-                                  const struct cql_value *values, size_t value_count,
-                                  int consistency);
+enum cql_progress nodei_query_start(struct nodei_query *query, struct node *node, const char *text,
+                                    const struct cql_value *values, size_t value_count,
+                                    int consistency);
 /* Frees the resources of a finished query, including its rows. */
 void nodei_query_end(struct nodei_query *query);
 /* Stores the first `count` columns of the next row in `values`, with data NULL for a null. Returns

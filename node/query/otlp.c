@@ -73,7 +73,7 @@ static void on_sent(struct net_http_call *call)
         base_logf(s->cluster->node->log, BASE_LOG_WARN,
                   "cannot export spans to %s, dropping them: HTTP status %u", s->redacted_url,
                   call->status);
-    base_buf_fini(&call->answer);
+    base_buf_fini(&call->response_body);
     if (s->waiting.len)
         net_loop_arm(s->cluster->loop, &s->timer, s->waiting.len < SEND_SIZE ? GATHER_NS : 0);
 }
@@ -95,7 +95,7 @@ static void send_spans(struct nodei_spans *s)
                                      .timeout_ms = TIMEOUT_MS,
                                      .body_size_max = 65536,
                                      .done = on_sent};
-    base_buf_init(&s->call.answer, 65536);
+    base_buf_init(&s->call.response_body, 65536);
     if (rc == BASE_OK)
         rc = net_http_client_start(s->client, &s->call, &err);
     s->sending = rc == BASE_OK;
@@ -304,7 +304,7 @@ static void spans_close(struct nodei_cluster *cluster)
     net_loop_disarm(cluster->loop, &s->timer);
     net_http_client_free(s->client);
     if (s->sending)
-        base_buf_fini(&s->call.answer);
+        base_buf_fini(&s->call.response_body);
     base_buf_fini(&s->waiting);
     base_buf_fini(&s->body);
     free(s);

@@ -66,10 +66,10 @@ BASE_MUST int nodei_trace_begin(struct nodei_client *client, struct base_slice q
 void nodei_trace_describe(struct nodei_client *client, const char *request, int consistency,
                           int serial_consistency, int32_t page_size);
 /* nodei_trace_export() also sends the current trace to OpenTelemetry (otlp.h), as a child of
- * `parent`. If `alone` is set, nothing is written to system_traces. */
+ * `parent`. If `export_only` is set, nothing is written to system_traces. */
 struct nodei_span_parent;
 void nodei_trace_export(struct nodei_client *client, const struct nodei_span_parent *parent,
-                        bool alone);
+                        bool export_only);
 /* Ends the client's trace, if any, and writes or exports it in the background. */
 void nodei_trace_end(struct nodei_client *client);
 /* Adds a copy of `text` as an event to the client's trace, if any. */
@@ -110,9 +110,9 @@ struct nodei_query_client {
     bool traced;
     struct base_uuid trace_id; /* output */
 };
-/* Runs the query like node_query_run(), but on behalf of `who`. Returns CLOSED if the node is
+/* Runs the query like node_query_run(), but on behalf of `caller`. Returns CLOSED if the node is
  * standalone. */
-BASE_MUST int nodei_query_run_for(struct node_query *query, struct nodei_query_client *who,
+BASE_MUST int nodei_query_run_for(struct node_query *query, struct nodei_query_client *caller,
                                   const struct cql_value *values, size_t value_count,
                                   const struct node_query_options *options,
                                   const struct cql_result **result, struct base_err *err);

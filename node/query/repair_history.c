@@ -150,7 +150,8 @@ static size_t put_tables(struct history *h, const struct repl_repair_report *r,
         "parent_id, range_begin, range_end, participants_v2, status, started_at, finished_at, "
         "exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?); ";
     const struct base_schema *schema = repl_schema(h->node->cluster->repl);
-    struct cql_value who = participants(h, r), first = text_of(token_text(h, r->bounds[0])),
+    struct cql_value participant_set = participants(h, r),
+                     first = text_of(token_text(h, r->bounds[0])),
                      last = text_of(token_text(h, r->bounds[2 * r->count - 1])),
                      message = r->repair->outcome.rc == BASE_OK
                                    ? (struct cql_value){.state = CQL_VALUE_UNSET}
@@ -171,7 +172,7 @@ static size_t put_tables(struct history *h, const struct repl_repair_report *r,
                                         *parent,
                                         first,
                                         last,
-                                        who,
+                                        participant_set,
                                         nodei_value_text(all ? "SUCCESS" : "FAILED"),
                                         began,
                                         ended,

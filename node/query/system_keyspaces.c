@@ -352,7 +352,7 @@ static bool is_done(struct nodei_cluster *cluster, bool late)
 
 const struct nodei_service nodei_system_keyspaces_service = {
     .init = init_state,
-    .look = check_auth_replication,
+    .on_state_change = check_auth_replication,
     .on_member = start_creator,
     .repaired = put_history,
     .view_built = put_view_status,

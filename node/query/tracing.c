@@ -49,8 +49,8 @@ struct event {
     struct event *next;
 };
 /* A request to a replica, which is exported as a span. */
-struct asked {
-    struct asked *next;
+struct on_request {
+    struct on_request *next;
     struct base_slice what, address;
     uint64_t began_us, ended_us; /* since the trace began; ended_us is 0 without a response */
     const char *error;
@@ -75,11 +75,11 @@ struct nodei_trace {
     struct nodei_client *owner;
     struct repl_trace_observer observer;
     struct nodei_query write;
-    /* With `has_parent`, spans go to OpenTelemetry. With `exported_alone`, nothing goes to
+    /* With `has_parent`, spans go to OpenTelemetry. With `is_export_only`, nothing goes to
      * system_traces. */
-    bool has_parent, exported_alone;
+    bool has_parent, is_export_only;
     struct nodei_span_parent parent;
-    struct asked *asked;
+    struct on_request *on_request;
 };
 
 /* The result is unique because the node's timestamps strictly increase. */
@@ -116,19 +116,19 @@ static void trace_free(struct nodei_trace *trace)
 
 static void record_request(struct nodei_trace *trace, const char *what, struct base_slice address)
 {
-    struct asked *a = trace->has_parent ? base_arena_zalloc(&trace->arena, sizeof *a) : NULL;
+    struct on_request *a = trace->has_parent ? base_arena_zalloc(&trace->arena, sizeof *a) : NULL;
     if (!a || base_arena_copy(&trace->arena, base_slice_str(what), &a->what) != BASE_OK ||
         base_arena_copy(&trace->arena, address, &a->address) != BASE_OK)
         return; /* the span is omitted */
     a->began_us = elapsed_us(trace);
-    a->next = trace->asked;
-    trace->asked = a;
+    a->next = trace->on_request;
+    trace->on_request = a;
 }
 
 static void record_response(struct nodei_trace *trace, const char *what, struct base_slice address,
                             int rc)
 {
-    struct asked *a = trace->asked;
+    struct on_request *a = trace->on_request;
     while (a && (a->ended_us || !base_slice_equal(a->address, address) ||
                  !base_slice_equal(a->what, base_slice_str(what))))
         a = a->next;
@@ -138,8 +138,8 @@ static void record_response(struct nodei_trace *trace, const char *what, struct 
     a->error = rc == BASE_OK ? NULL : base_err_words(rc);
 }
 
-static void on_asked(struct repl_trace_observer *observer, const char *what,
-                     struct base_slice address)
+static void on_replica_request(struct repl_trace_observer *observer, const char *what,
+                               struct base_slice address)
 {
     struct nodei_trace *trace = BASE_CONTAINER(observer, struct nodei_trace, observer);
     char text[256];
@@ -148,8 +148,8 @@ static void on_asked(struct repl_trace_observer *observer, const char *what,
     nodei_trace_event(trace->owner, text);
 }
 
-static void on_answered(struct repl_trace_observer *observer, const char *what,
-                        struct base_slice address, int rc)
+static void on_replica_response(struct repl_trace_observer *observer, const char *what,
+                                struct base_slice address, int rc)
 {
     struct nodei_trace *trace = BASE_CONTAINER(observer, struct nodei_trace, observer);
     char text[256];
@@ -198,7 +198,8 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
     }
     client->trace = trace;
     trace->owner = client;
-    trace->observer = (struct repl_trace_observer){.asked = on_asked, .answered = on_answered};
+    trace->observer = (struct repl_trace_observer){.on_request = on_replica_request,
+                                                   .on_response = on_replica_response};
     repl_trace_observer_begin(node->cluster->repl, &trace->observer);
     *id = trace->id;
     char text[256];
@@ -223,7 +224,7 @@ void nodei_trace_describe(struct nodei_client *client, const char *request, int 
 void nodei_trace_event(struct nodei_client *client, const char *text)
 {
     struct nodei_trace *trace = client->trace;
-    if (!trace || trace->exported_alone || trace->event_count > EVENTS_MAX)
+    if (!trace || trace->is_export_only || trace->event_count > EVENTS_MAX)
         return;
     struct event *event = base_arena_zalloc(&trace->arena, sizeof *event);
     if (event)
@@ -430,10 +431,10 @@ static void write_events(struct nodei_trace *trace, int consistency)
 }
 
 void nodei_trace_export(struct nodei_client *client, const struct nodei_span_parent *parent,
-                        bool alone)
+                        bool export_only)
 {
     client->trace->has_parent = true;
-    client->trace->exported_alone = alone;
+    client->trace->is_export_only = export_only;
     client->trace->parent = *parent;
 }
 
@@ -453,7 +454,7 @@ static void put_spans(struct nodei_client *client, struct nodei_trace *trace)
         request.consistency = base_slice_str(base_consistency_name(trace->consistency));
     base_put_le64(request.id, base_random_u64(nodei_random(trace->node)) | 1);
     nodei_span_put(cluster, &request);
-    for (const struct asked *a = trace->asked; a; a = a->next) {
+    for (const struct on_request *a = trace->on_request; a; a = a->next) {
         struct nodei_span span = {.parent = trace->parent,
                                   .name = a->what,
                                   .began_us = trace->began_us + (int64_t)a->began_us,
@@ -478,7 +479,7 @@ void nodei_trace_end(struct nodei_client *client)
     trace->duration_us = clamp(elapsed_us(trace));
     if (trace->has_parent && nodei_spans_wanted(cluster))
         put_spans(client, trace);
-    if (trace->exported_alone) {
+    if (trace->is_export_only) {
         trace_free(trace);
         return;
     }

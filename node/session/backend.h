@@ -83,11 +83,11 @@ struct nodei_backend {
     /* Executes a write immediately, with the semantics of node_write. `durable` comes from
      * `look_up`. */
     int (*write)(struct node_session *session, const struct base_table *table,
-                 const struct base_write *what, bool durable, struct base_buf *current,
+                 const struct base_write *spec, bool durable, struct base_buf *current,
                  struct base_err *err);
     /* Executes a transaction immediately, independently of the session's own. NULL if the backend
      * does not support transactions. */
-    int (*transact)(struct node_session *session, struct base_transaction *what,
+    int (*transact)(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err);
     /* Opens stream->source. `cmd` must stay valid until the stream is parked. */
     int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,

@@ -160,7 +160,7 @@ static void write_call_release(struct nodei_write_call *call)
 {
     if (atomic_fetch_sub(&call->refs, 1) > 1)
         return;
-    base_shared_release(call->write.what.bytes);
+    base_shared_release(call->write.spec.bytes);
     base_buf_fini(&call->current);
     waiter_fini(&call->waiter);
     free(call);
@@ -204,29 +204,29 @@ static struct nodei_write_call *write_call_new(struct nodei_cluster *cluster)
     return call;
 }
 
-/* Sets write->what to `what` with a reference to its bytes or a copy of them, because the caller
+/* Sets write->what to `spec` with a reference to its bytes or a copy of them, because the caller
  * may return before the write completes. */
-static int keep_bytes(struct repl_write *write, const struct base_write *what, struct base_err *err)
+static int keep_bytes(struct repl_write *write, const struct base_write *spec, struct base_err *err)
 {
     struct base_buf bytes;
-    write->what = *what;
-    if (what->bytes && !what->condition.len) {
-        write->what.bytes = base_shared_acquire(what->bytes);
+    write->spec = *spec;
+    if (spec->bytes && !spec->condition.len) {
+        write->spec.bytes = base_shared_acquire(spec->bytes);
         return BASE_OK;
     }
-    write->what.bytes = NULL;
+    write->spec.bytes = NULL;
     base_buf_init_shared(&bytes, SIZE_MAX / 2);
-    int rc = base_buf_reserve(&bytes, what->mutations.len + what->condition.len);
+    int rc = base_buf_reserve(&bytes, spec->mutations.len + spec->condition.len);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "write: %s", base_err_words(rc));
-    rc = base_buf_put_slice(&bytes, what->mutations);
-    write->what.mutations = base_buf_view(&bytes);
+    rc = base_buf_put_slice(&bytes, spec->mutations);
+    write->spec.mutations = base_buf_view(&bytes);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&bytes, what->condition);
+        rc = base_buf_put_slice(&bytes, spec->condition);
     BASE_ASSERT(rc == BASE_OK); /* the capacity was reserved above */
-    write->what.condition =
-        base_slice(bytes.data + what->mutations.len, bytes.len - what->mutations.len);
-    write->what.bytes = base_buf_share(&bytes);
+    write->spec.condition =
+        base_slice(bytes.data + spec->mutations.len, bytes.len - spec->mutations.len);
+    write->spec.bytes = base_buf_share(&bytes);
     return BASE_OK;
 }
 
@@ -241,7 +241,7 @@ static int look_up(struct node_session *session, const struct base_table *table,
 
 /* `timeout_ns` is 0 for the configured timeout. */
 static int write_once(struct node_session *session, const struct base_table *table,
-                      const struct base_write *what, uint64_t timeout_ns, struct base_buf *current,
+                      const struct base_write *spec, uint64_t timeout_ns, struct base_buf *current,
                       struct base_err *err)
 {
     struct nodei_cluster *cluster = session->node->cluster;
@@ -252,7 +252,7 @@ static int write_once(struct node_session *session, const struct base_table *tab
         return base_err_no_memory(err, "write");
     base_buf_reset(&call->current);
     call->write = (struct repl_write){.timeout_ns = timeout_ns, .done = write_done};
-    int rc = keep_bytes(&call->write, what, err);
+    int rc = keep_bytes(&call->write, spec, err);
     if (rc != BASE_OK)
         return rc;
     waiter_reset(&call->waiter);
@@ -268,8 +268,8 @@ static int write_once(struct node_session *session, const struct base_table *tab
                                 ? "may update the counter twice"
                                 : "with the same values is safe");
     }
-    base_shared_release(call->write.what.bytes);
-    call->write.what.bytes = NULL;
+    base_shared_release(call->write.spec.bytes);
+    call->write.spec.bytes = NULL;
     rc = outcome_error(&call->write.outcome, err);
     if (rc == BASE_E_CONDITION && current &&
         base_buf_put_slice(current, base_buf_view(&call->current)) != BASE_OK)
@@ -282,7 +282,7 @@ static int write_once(struct node_session *session, const struct base_table *tab
 /* Repeats a plain write that too few replicas acknowledged, within what is left of its timeout. The
  * first attempt may have taken effect, so its error stands unless the second one succeeds. */
 static int repeat_write(struct node_session *session, const struct base_table *table,
-                        const struct base_write *what, uint64_t deadline_ns)
+                        const struct base_write *spec, uint64_t deadline_ns)
 {
     struct base_clock *clock = session->node->clock;
     struct base_err ignored = {0};
@@ -291,7 +291,7 @@ static int repeat_write(struct node_session *session, const struct base_table *t
         return BASE_E_TIMEOUT;
     const uint64_t now_ns = base_clock_mono(clock).ns;
     return now_ns < deadline_ns &&
-                   write_once(session, table, what, deadline_ns - now_ns, NULL, &ignored) == BASE_OK
+                   write_once(session, table, spec, deadline_ns - now_ns, NULL, &ignored) == BASE_OK
                ? BASE_OK
                : BASE_E_TIMEOUT;
 }
@@ -299,7 +299,7 @@ static int repeat_write(struct node_session *session, const struct base_table *t
 /* A coordinator-only node skips replicas that were reported dead, although they may be back. If
  * that can be why the write failed, it is repeated once with fresh liveness (decision 51). */
 static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *what, bool durable, struct base_buf *current,
+                     const struct base_write *spec, bool durable, struct base_buf *current,
                      struct base_err *err)
 {
     struct node *node = session->node;
@@ -308,25 +308,25 @@ static int write_now(struct node_session *session, const struct base_table *tabl
     if (rc != BASE_OK)
         return rc;
     const uint64_t began_ns = node->coordinator_only ? base_clock_mono(node->clock).ns : 0;
-    rc = write_once(session, table, what, 0, current, err);
+    rc = write_once(session, table, spec, 0, current, err);
     if (rc == BASE_E_UNAVAILABLE && nodei_refresh_liveness(session))
-        rc = write_once(session, table, what, 0, current, err);
+        rc = write_once(session, table, spec, 0, current, err);
     if (rc == BASE_E_TIMEOUT && node->coordinator_only &&
         session->write_call->write.outcome.repeat_safe)
-        rc = repeat_write(session, table, what, began_ns + node->settings.write_request_timeout_ns);
+        rc = repeat_write(session, table, spec, began_ns + node->settings.write_request_timeout_ns);
     if (rc == BASE_OK)
         base_err_clear(err);
     return rc;
 }
 
-static int transact(struct node_session *session, struct base_transaction *what,
+static int transact(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err)
 {
-    int rc = nodei_transact_in_cluster(session, what, err);
+    int rc = nodei_transact_in_cluster(session, spec, err);
     if (rc != BASE_E_UNAVAILABLE || !nodei_refresh_liveness(session))
         return rc;
     base_err_clear(err);
-    return nodei_transact_in_cluster(session, what, err);
+    return nodei_transact_in_cluster(session, spec, err);
 }
 
 /* Asynchronous writes. */
@@ -367,7 +367,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
         .task.run = async_start,
         .cluster = node->cluster,
         .owner = write,
-        .write = {.what = write->what, .done = async_done},
+        .write = {.spec = write->spec, .done = async_done},
     };
     if (pthread_equal(pthread_self(), node->cluster->thread))
         async_start(&async->task);
@@ -409,11 +409,11 @@ static void retry_change(struct net_timer *timer)
 }
 
 void nodei_change_start(struct node *node, struct nodei_change *change,
-                        const struct base_change *what)
+                        const struct base_change *spec)
 {
     struct nodei_cluster *cluster = node->cluster;
     change->cluster = cluster;
-    change->repl = (struct repl_change){.change = what, .agreed = true, .done = change_done};
+    change->repl = (struct repl_change){.change = spec, .agreed = true, .done = change_done};
     change->timer = (struct net_timer){.fired = retry_change};
     change->wait_limit_ns = net_loop_now(cluster->loop).ns + node->settings.metadata_timeout_ns;
     change_try(change);
@@ -422,7 +422,7 @@ void nodei_change_start(struct node *node, struct nodei_change *change,
 struct change_call {
     struct net_task task;
     struct node *node;
-    const struct base_change *what;
+    const struct base_change *spec;
     struct nodei_change change;
     struct waiter waiter;
 };
@@ -435,7 +435,7 @@ static void change_call_done(struct nodei_change *change)
 static void change_call_start(struct net_task *task)
 {
     struct change_call *call = BASE_CONTAINER(task, struct change_call, task);
-    nodei_change_start(call->node, &call->change, call->what);
+    nodei_change_start(call->node, &call->change, call->spec);
 }
 
 /* Not interruptible: the change is in the caller's memory, and has its own timeout. */
@@ -443,7 +443,7 @@ static int change_schema(struct node *node, const struct base_change *change, st
 {
     struct change_call call = {.task.run = change_call_start,
                                .node = node,
-                               .what = change,
+                               .spec = change,
                                .change.done = change_call_done};
     waiter_init(&call.waiter);
     nodei_cluster_post(node->cluster, &call.task);

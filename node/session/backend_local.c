@@ -79,16 +79,16 @@ static void unlock(struct node_session *session, uint64_t locks)
         session->has_locks = false;
 }
 
-/* Returns the locks of the partitions of transactional tables that `what` writes. */
-static uint64_t locks_of_write(const struct node_session *session, const struct base_write *what)
+/* Returns the locks of the partitions of transactional tables that `spec` writes. */
+static uint64_t locks_of_write(const struct node_session *session, const struct base_write *spec)
 {
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     uint64_t locks = 0;
     if (BASE_LIKELY(!atomic_load_explicit(&session->node->transactional, memory_order_relaxed)))
         return 0;
     struct base_schema *schema = node_schema(session->node);
-    for (size_t i = 0; i < what->mutation_count && base_mutation_decode(&in, &m); i++) {
+    for (size_t i = 0; i < spec->mutation_count && base_mutation_decode(&in, &m); i++) {
         const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
         locks |= table && table->options.transactional ? lock_of(m.pkey) : 0;
     }
@@ -120,10 +120,10 @@ static int look_up(struct node_session *session, const struct base_table *table,
 /* Writes one commit log group. Under back-pressure it waits in short slices, so that it can be
  * interrupted and does not block DROP TABLE.
  *
- * `views_known` means that the caller has already included any materialized view updates in `what`.
+ * `views_known` means that the caller has already included any materialized view updates in `spec`.
  * If it is false and the schema has views, the write goes to nodei_write_with_views(), which adds
  * the updates and comes back through nodei_store_write(). */
-static int write_group(struct node_session *session, const struct base_write *what, bool durable,
+static int write_group(struct node_session *session, const struct base_write *spec, bool durable,
                        bool views_known, struct base_err *err)
 {
     struct node *node = session->node;
@@ -137,9 +137,9 @@ static int write_group(struct node_session *session, const struct base_write *wh
         if (BASE_UNLIKELY(atomic_load_explicit(&node->view_count, memory_order_relaxed)) &&
             !views_known) {
             nodei_leave(session);
-            return nodei_write_with_views(session, what, durable, err);
+            return nodei_write_with_views(session, spec, durable, err);
         }
-        rc = lsm_write_at(node->store, session->write_epoch, what->mutations, what->mutation_count,
+        rc = lsm_write_at(node->store, session->write_epoch, spec->mutations, spec->mutation_count,
                           durability, slice, err);
         nodei_leave(session);
         if (BASE_LIKELY(rc == BASE_OK))
@@ -156,21 +156,21 @@ static int write_group(struct node_session *session, const struct base_write *wh
 int nodei_store_write(struct node_session *session, struct base_slice mutations,
                       size_t mutation_count, bool durable, struct base_err *err)
 {
-    const struct base_write what = {.mutations = mutations, .mutation_count = mutation_count};
-    return write_group(session, &what, durable, true, err);
+    const struct base_write spec = {.mutations = mutations, .mutation_count = mutation_count};
+    return write_group(session, &spec, durable, true, err);
 }
 
 /* Writes t->mutations with the timestamps of their commit (invariant 4). */
 static int commit(struct node_session *session, const struct base_transaction *t, bool durable,
                   struct base_err *err)
 {
-    struct base_write what = {0};
+    struct base_write spec = {0};
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX / 2);
-    int rc = nodei_stamp_commit(session, t, &stamped, &what.mutation_count, err);
-    what.mutations = base_buf_view(&stamped);
+    int rc = nodei_stamp_commit(session, t, &stamped, &spec.mutation_count, err);
+    spec.mutations = base_buf_view(&stamped);
     if (rc == BASE_OK)
-        rc = write_group(session, &what, durable, false, err);
+        rc = write_group(session, &spec, durable, false, err);
     base_buf_fini(&stamped);
     return rc;
 }
@@ -212,21 +212,21 @@ static int read_rows(struct node_session *session, const struct base_table *tabl
 
 /* Reads the rows that the conditions refer to, evaluates the conditions and sets *hold. */
 static int evaluate_condition(struct node_session *session, const struct base_table *table,
-                              struct base_slice pkey, const struct base_write *what,
+                              struct base_slice pkey, const struct base_write *spec,
                               struct base_buf *current, bool *hold, struct base_err *err)
 {
     struct rows rows = {0};
     struct base_read cmd = BASE_READ_INIT;
     struct base_slices slices;
     struct base_buf unused;
-    int level = what->consistency == BASE_CL_ANY ? BASE_CL_ONE : what->consistency;
+    int level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
     base_arena_init(&rows.arena);
     base_buf_init(&unused, SIZE_MAX / 2);
     cmd.table_id = table->id;
     cmd.epoch = node_schema_epoch(session->node);
     cmd.pkey = pkey;
     int rc =
-        base_conditions_slices(&rows.arena, what->condition, (struct base_slice){0}, &slices, err);
+        base_conditions_slices(&rows.arena, spec->condition, (struct base_slice){0}, &slices, err);
     cmd.slices = slices;
     if (rc == BASE_OK && slices.count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
@@ -235,7 +235,7 @@ static int evaluate_condition(struct node_session *session, const struct base_ta
     if (rc == BASE_OK && rows.live.count == 0 && table->static_count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
     if (rc == BASE_OK)
-        rc = base_conditions_evaluate(what->condition, table, rows.live.items, rows.live.count,
+        rc = base_conditions_evaluate(spec->condition, table, rows.live.items, rows.live.count,
                                       hold, current ? current : &unused, err);
     base_buf_fini(&unused);
     base_arena_fini(&rows.arena);
@@ -243,23 +243,23 @@ static int evaluate_condition(struct node_session *session, const struct base_ta
 }
 
 int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
-                             const struct base_write *what, struct base_buf *current,
+                             const struct base_write *spec, struct base_buf *current,
                              struct base_err *err)
 {
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     bool hold = false;
     if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_INVALID,
                             "a conditional write must consist of one mutation of one partition");
-    int rc = base_conditions_check(what->condition, table, err);
+    int rc = base_conditions_check(spec->condition, table, err);
     if (rc != BASE_OK)
         return rc;
-    rc = evaluate_condition(session, table, m.pkey, what, current, &hold, err);
+    rc = evaluate_condition(session, table, m.pkey, spec, current, &hold, err);
     if (rc == BASE_OK && !hold)
         rc = base_err_set(err, BASE_E_CONDITION, "the condition was not met; nothing was written");
     if (rc == BASE_OK && !base_mutation_is_empty(&m))
-        rc = nodei_write_above_stored(session, table, what, err);
+        rc = nodei_write_above_stored(session, table, spec, err);
     return rc;
 }
 
@@ -342,32 +342,32 @@ static bool locks_of_all(struct base_slice mutations, uint64_t *locks)
     return true;
 }
 
-static int write_counters(struct node_session *session, const struct base_write *what, bool durable,
+static int write_counters(struct node_session *session, const struct base_write *spec, bool durable,
                           struct base_err *err)
 {
     struct node *node = session->node;
     struct counting c = {.session = session, .err = err};
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     uint64_t locks;
-    if (what->condition.len)
+    if (spec->condition.len)
         return base_err_set(err, BASE_E_INVALID,
                             "Conditional updates are not supported on counter tables");
-    if (!locks_of_all(what->mutations, &locks))
+    if (!locks_of_all(spec->mutations, &locks))
         return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
     locks = lock(session, locks);
     base_arena_init(&c.arena);
     base_buf_init(&c.group, SIZE_MAX / 4);
     c.schema = node_schema(node);
-    c.made = what->mutation_count > 1 ? lsm_overlay_new() : NULL;
-    int rc = what->mutation_count > 1 && !c.made ? base_err_no_memory(err, "counters") : BASE_OK;
+    c.made = spec->mutation_count > 1 ? lsm_overlay_new() : NULL;
+    int rc = spec->mutation_count > 1 && !c.made ? base_err_no_memory(err, "counters") : BASE_OK;
     while (rc == BASE_OK && base_reader_left(&in)) {
         bool read = base_mutation_decode(&in, &m);
         BASE_ASSERT(read); /* locks_of_all already decoded it */
         rc = apply_counter_update(&c, &m);
     }
     const struct base_write made = {.mutations = base_buf_view(&c.group),
-                                    .mutation_count = what->mutation_count};
+                                    .mutation_count = spec->mutation_count};
     if (rc == BASE_OK)
         rc = write_group(session, &made, durable, false, err);
     unlock(session, locks);
@@ -380,13 +380,13 @@ static int write_counters(struct node_session *session, const struct base_write 
 }
 
 static int write_if(struct node_session *session, const struct base_table *table,
-                    const struct base_write *what, struct base_buf *current, struct base_err *err)
+                    const struct base_write *spec, struct base_buf *current, struct base_err *err)
 {
     uint64_t locks;
-    if (!locks_of_all(what->mutations, &locks))
+    if (!locks_of_all(spec->mutations, &locks))
         return base_err_set(err, BASE_E_CORRUPT, "conditional write: the mutation is corrupt");
     locks = lock(session, locks);
-    int rc = nodei_evaluate_and_write(session, table, what, current, err);
+    int rc = nodei_evaluate_and_write(session, table, spec, current, err);
     unlock(session, locks);
     return rc;
 }
@@ -395,20 +395,20 @@ static int write_if(struct node_session *session, const struct base_table *table
  * transactional table gets commit timestamps (invariant 4), unless what->keeps_timestamps is
  * set. */
 static int write_once(struct node_session *session, const struct base_table *table,
-                      const struct base_write *what, bool durable, struct base_buf *current,
+                      const struct base_write *spec, bool durable, struct base_buf *current,
                       struct base_err *err)
 {
     if (BASE_UNLIKELY(nodei_is_counter_write(session, table)))
-        return write_counters(session, what, durable, err);
-    if (what->condition.len)
-        return write_if(session, table, what, current, err);
-    uint64_t locks = locks_of_write(session, what);
+        return write_counters(session, spec, durable, err);
+    if (spec->condition.len)
+        return write_if(session, table, spec, current, err);
+    uint64_t locks = locks_of_write(session, spec);
     if (BASE_LIKELY(!locks))
-        return write_group(session, what, durable, false, err);
-    const struct base_transaction t = {.mutations = what->mutations,
-                                       .mutation_count = what->mutation_count};
+        return write_group(session, spec, durable, false, err);
+    const struct base_transaction t = {.mutations = spec->mutations,
+                                       .mutation_count = spec->mutation_count};
     locks = lock(session, locks);
-    const int rc = what->keeps_timestamps ? write_group(session, what, durable, false, err)
+    const int rc = spec->keeps_timestamps ? write_group(session, spec, durable, false, err)
                                           : commit(session, &t, durable, err);
     unlock(session, locks);
     return rc;
@@ -432,15 +432,15 @@ static bool end_attempt(struct node_session *session, int rc)
  * nonzero session->write_epoch means that this call is nested in another attempt, whose caller does
  * the retrying. */
 static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *what, bool durable, struct base_buf *current,
+                     const struct base_write *spec, bool durable, struct base_buf *current,
                      struct base_err *err)
 {
     if (session->write_epoch) /* part of a conditional write */
-        return write_once(session, table, what, durable, current, err);
+        return write_once(session, table, spec, durable, current, err);
     const size_t current_len = current ? current->len : 0;
     for (;;) {
         session->write_epoch = atomic_load(&session->node->schema_epoch);
-        int rc = write_once(session, table, what, durable, current, err);
+        int rc = write_once(session, table, spec, durable, current, err);
         if (!end_attempt(session, rc))
             return rc;
         base_err_clear(err);

@@ -40,7 +40,7 @@ static bool is_dropped(struct node *node, struct base_uuid table_id)
 
 void nodei_write_check_dropped(struct node *node, struct repl_write *write)
 {
-    struct base_reader in = base_reader(write->what.mutations);
+    struct base_reader in = base_reader(write->spec.mutations);
     struct base_mutation m;
     if (write->outcome.rc == BASE_OK || write->outcome.rc == BASE_E_CONDITION)
         return;
@@ -57,15 +57,15 @@ static void repl_done(struct repl_transaction *repl)
 {
     struct nodei_transaction *t = BASE_CONTAINER(repl, struct nodei_transaction, repl);
     t->outcome = repl->outcome;
-    for (size_t i = 0; t->outcome.rc != BASE_OK && i < t->what->partition_count; i++)
-        if (is_dropped(repl->ctx, t->what->partitions[i].table_id))
+    for (size_t i = 0; t->outcome.rc != BASE_OK && i < t->spec->partition_count; i++)
+        if (is_dropped(repl->ctx, t->spec->partitions[i].table_id))
             fail_as_dropped(&t->outcome);
     t->done(t);
 }
 
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *t)
 {
-    t->repl = (struct repl_transaction){.what = t->what, .done = repl_done, .ctx = cluster->node};
+    t->repl = (struct repl_transaction){.spec = t->spec, .done = repl_done, .ctx = cluster->node};
     repl_transaction_start(cluster->repl, &t->repl);
 }
 
@@ -84,7 +84,7 @@ int nodei_read_level(const struct base_table *table, const struct base_read *cmd
 
 struct plain {
     struct nodei_transaction transaction;
-    struct base_transaction what;
+    struct base_transaction spec;
     struct nodei_cluster *cluster;
     struct repl_write *write;
     struct base_arena arena;   /* holds the decoded mutations and the partition list */
@@ -101,17 +101,17 @@ static int by_partition(const void *a, const void *b)
     return c ? c : base_slice_compare(x->pkey, y->pkey);
 }
 
-int nodei_sort_mutations(const struct base_write *what, struct base_arena *arena,
+int nodei_sort_mutations(const struct base_write *spec, struct base_arena *arena,
                          struct base_mutation **out)
 {
-    struct base_reader in = base_reader(what->mutations);
-    struct base_mutation *all = base_arena_alloc(arena, what->mutation_count * sizeof *all);
+    struct base_reader in = base_reader(spec->mutations);
+    struct base_mutation *all = base_arena_alloc(arena, spec->mutation_count * sizeof *all);
     if (!all)
         return BASE_E_NOMEM;
-    for (size_t i = 0; i < what->mutation_count; i++)
+    for (size_t i = 0; i < spec->mutation_count; i++)
         if (!base_mutation_decode(&in, &all[i]))
             return BASE_E_CORRUPT;
-    qsort(all, what->mutation_count, sizeof *all, by_partition);
+    qsort(all, spec->mutation_count, sizeof *all, by_partition);
     *out = all;
     return BASE_OK;
 }
@@ -157,21 +157,21 @@ static int give_mutations(struct base_transaction *t, struct base_err *err)
 static int collect_mutations(struct plain *p)
 {
     struct base_transaction_partition *partitions =
-        (struct base_transaction_partition *)(uintptr_t)p->what.partitions;
+        (struct base_transaction_partition *)(uintptr_t)p->spec.partitions;
     struct base_arena scratch;
     int rc = BASE_OK;
-    p->what.partition_count = 0;
+    p->spec.partition_count = 0;
     base_buf_reset(&p->mutations);
     base_arena_init(&scratch);
     while (rc == BASE_OK && p->next < p->count &&
-           p->what.partition_count < BASE_TRANSACTION_PARTITIONS_MAX) {
+           p->spec.partition_count < BASE_TRANSACTION_PARTITIONS_MAX) {
         const struct base_mutation *first = &p->all[p->next];
-        partitions[p->what.partition_count++] =
+        partitions[p->spec.partition_count++] =
             (struct base_transaction_partition){first->table_id, first->pkey};
         rc = nodei_merge_partition(p->all, p->count, &p->next, &p->mutations, &scratch);
     }
     base_arena_fini(&scratch);
-    p->what.footprint = base_buf_view(&p->mutations);
+    p->spec.footprint = base_buf_view(&p->mutations);
     return rc;
 }
 
@@ -179,7 +179,7 @@ static void start_next_transaction(struct plain *p)
 {
     struct repl_outcome *outcome = &p->write->outcome;
     int rc = collect_mutations(p);
-    if (rc == BASE_OK && p->next < p->count && p->write->what.logged)
+    if (rc == BASE_OK && p->next < p->count && p->write->spec.logged)
         rc = base_err_set(
             &outcome->err, BASE_E_INVALID,
             "a write to transactional tables is limited to %d partitions; commit more often",
@@ -205,10 +205,10 @@ static void transaction_done(struct nodei_transaction *t)
 
 static int read_mutations(struct plain *p)
 {
-    p->what.partitions =
-        base_arena_alloc(&p->arena, BASE_TRANSACTION_PARTITIONS_MAX * sizeof *p->what.partitions);
-    p->count = p->write->what.mutation_count;
-    return p->what.partitions ? nodei_sort_mutations(&p->write->what, &p->arena, &p->all)
+    p->spec.partitions =
+        base_arena_alloc(&p->arena, BASE_TRANSACTION_PARTITIONS_MAX * sizeof *p->spec.partitions);
+    p->count = p->write->spec.mutation_count;
+    return p->spec.partitions ? nodei_sort_mutations(&p->write->spec, &p->arena, &p->all)
                               : BASE_E_NOMEM;
 }
 
@@ -220,9 +220,9 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         write->done(write);
         return;
     }
-    p->transaction = (struct nodei_transaction){.what = &p->what, .done = transaction_done};
-    p->what = (struct base_transaction){.keeps_timestamps = write->what.keeps_timestamps,
-                                        .consistency = write->what.consistency,
+    p->transaction = (struct nodei_transaction){.spec = &p->spec, .done = transaction_done};
+    p->spec = (struct base_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
+                                        .consistency = write->spec.consistency,
                                         .decide = give_mutations,
                                         .ctx = p};
     p->cluster = cluster;
@@ -236,15 +236,15 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         finish_write(p);
 }
 
-static bool is_transactional(const struct nodei_cluster *cluster, const struct base_write *what)
+static bool is_transactional(const struct nodei_cluster *cluster, const struct base_write *spec)
 {
     const struct base_schema *schema = repl_schema(cluster->repl);
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     if (BASE_LIKELY(!atomic_load_explicit(&cluster->node->transactional, memory_order_relaxed)) ||
-        what->condition.len)
+        spec->condition.len)
         return false;
-    for (size_t i = 0; i < what->mutation_count && base_mutation_decode(&in, &m); i++) {
+    for (size_t i = 0; i < spec->mutation_count && base_mutation_decode(&in, &m); i++) {
         const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
         if (table && table->options.transactional)
             return true;
@@ -254,7 +254,7 @@ static bool is_transactional(const struct nodei_cluster *cluster, const struct b
 
 void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write)
 {
-    if (BASE_UNLIKELY(is_transactional(cluster, &write->what)))
+    if (BASE_UNLIKELY(is_transactional(cluster, &write->spec)))
         write_as_transaction(cluster, write);
     else
         repl_write_start(cluster->repl, write);
@@ -281,11 +281,11 @@ static void call_start(struct net_task *task)
 }
 
 /* Not interruptible: the transaction is in the caller's memory, and has its own timeout. */
-int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *what,
+int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *spec,
                               struct base_err *err)
 {
     struct call call = {.task.run = call_start,
-                        .transaction = {.what = what, .done = call_done},
+                        .transaction = {.spec = spec, .done = call_done},
                         .cluster = session->node->cluster};
     int rc = sem_init(&call.done, 0, 0);
     BASE_ASSERT(rc == 0);

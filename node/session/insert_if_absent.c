@@ -64,13 +64,13 @@ static int write_if_absent(struct node_session *session, const struct base_table
     int rc = base_buf_put_varint(&condition, 1);
     if (rc == BASE_OK)
         rc = base_condition_put_row(&condition, BASE_CONDITION_NOT_EXISTS, target->row.lo);
-    const struct base_write what = {.mutations = target->bytes,
+    const struct base_write spec = {.mutations = target->bytes,
                                     .mutation_count = 1,
                                     .condition = base_buf_view(&condition),
                                     .consistency = consistency,
                                     .local_serial = local_serial};
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
-    rc = rc == BASE_OK ? node_write(session, table, &what, NULL, err)
+    rc = rc == BASE_OK ? node_write(session, table, &spec, NULL, err)
                        : base_err_no_memory(err, "conditional insert");
     nodei_txn_resume(session, suspended);
     base_buf_fini(&condition);
@@ -114,7 +114,7 @@ static int find_own_write(struct node_session *session, const struct target *tar
 }
 
 static int write_with_guard(struct node_session *session, const struct base_table *table,
-                            const struct base_write *what, const struct target *target,
+                            const struct base_write *spec, const struct target *target,
                             struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -125,35 +125,35 @@ static int write_with_guard(struct node_session *session, const struct base_tabl
                                             txn->guard_count + 1, sizeof *txn->guards) != BASE_OK)
         rc = base_err_no_memory(err, "conditional insert");
     if (rc == BASE_OK)
-        rc = node_write(session, table, what, NULL, err);
+        rc = node_write(session, table, spec, NULL, err);
     if (rc != BASE_OK || written)
         return rc;
     if (txn->guard_count == 0)
         txn->guarded_since_us = node_timestamp(session->node);
-    txn->guards_are_local = what->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
+    txn->guards_are_local = spec->local_serial && (txn->guard_count == 0 || txn->guards_are_local);
     txn->guards[txn->guard_count++] = offset;
     return BASE_OK;
 }
 
 int node_insert_if_absent(struct node_session *session, const struct base_table *table,
-                          const struct base_write *what, enum node_insert_scope scope,
+                          const struct base_write *spec, enum node_insert_scope scope,
                           struct base_err *err)
 {
     struct target target;
-    BASE_ASSERT(what->mutation_count == 1 && session->txn.open);
-    decode_target(what->mutations, node_now_s(session->node), &target);
+    BASE_ASSERT(spec->mutation_count == 1 && session->txn.open);
+    decode_target(spec->mutations, node_now_s(session->node), &target);
     if (scope != NODE_INSERT_IN_TRANSACTION && !nodei_has_checked_reads(session) &&
         session->txn.count == 0 &&
         (scope == NODE_INSERT_ONLY_ROW || node_session_batch_unlogged(session)))
-        return write_if_absent(session, table, &target, what->consistency, what->local_serial, err);
-    int rc = check_absent(session, table, &target, what->consistency, err);
+        return write_if_absent(session, table, &target, spec->consistency, spec->local_serial, err);
+    int rc = check_absent(session, table, &target, spec->consistency, err);
     if (rc != BASE_OK)
         return rc;
     /* A transactional table needs no guard, because the commit validates the read. */
     if (scope == NODE_INSERT_IN_TRANSACTION || table->options.transactional ||
         node_session_batch_unlogged(session))
-        return nodei_write_above_stored(session, table, what, err);
-    return write_with_guard(session, table, what, &target, err);
+        return nodei_write_above_stored(session, table, spec, err);
+    return write_with_guard(session, table, spec, &target, err);
 }
 
 /* Commit. */
@@ -165,11 +165,11 @@ static int report_race(struct base_err *err)
                         "was written: run the statement again");
 }
 
-static void decode_guarded(const struct node_session *session, const struct base_write *what,
+static void decode_guarded(const struct node_session *session, const struct base_write *spec,
                            size_t guard, int64_t now_s, struct target *out)
 {
     const size_t offset = session->txn.guards[guard];
-    decode_target(base_slice(what->mutations.data + offset, what->mutations.len - offset), now_s,
+    decode_target(base_slice(spec->mutations.data + offset, spec->mutations.len - offset), now_s,
                   out);
 }
 
@@ -183,7 +183,7 @@ static int find_table(const struct base_schema *schema, const struct target *tar
 /* base_transaction.decide: writes everything if no read finds a row. */
 static int write_if_all_absent(struct base_transaction *t, struct base_err *err)
 {
-    const struct base_write *what = t->ctx;
+    const struct base_write *spec = t->ctx;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
         struct base_rows rows = {0};
@@ -195,32 +195,32 @@ static int write_if_all_absent(struct base_transaction *t, struct base_err *err)
             rc = report_race(err);
         base_rows_close(&rows);
     }
-    t->mutations = what->mutations;
-    t->mutation_count = what->mutation_count;
+    t->mutations = spec->mutations;
+    t->mutation_count = spec->mutation_count;
     return rc;
 }
 
 /* Returns INVALID, having written nothing, if the store turns out to belong to a cluster. */
 static int commit_atomically(struct node_session *session, const struct base_schema *schema,
-                             const struct base_write *what, struct base_err *err)
+                             const struct base_write *spec, struct base_err *err)
 {
     const size_t count = session->txn.guard_count;
     const int64_t now_s = node_now_s(session->node);
     struct target *targets = calloc(count, sizeof *targets);
     struct base_transaction_partition *partitions =
-        calloc(what->mutation_count, sizeof *partitions);
+        calloc(spec->mutation_count, sizeof *partitions);
     struct base_transaction t = {.reads = calloc(count, sizeof *t.reads),
                                  .read_count = count,
                                  .partitions = partitions,
                                  .decide = write_if_all_absent,
-                                 .ctx = (void *)(uintptr_t)what};
+                                 .ctx = (void *)(uintptr_t)spec};
     int rc = targets && partitions && t.reads ? BASE_OK : base_err_no_memory(err, NULL);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        decode_guarded(session, what, i, now_s, &targets[i]);
+        decode_guarded(session, spec, i, now_s, &targets[i]);
         t.reads[i].cmd = &targets[i].cmd;
         rc = find_table(schema, &targets[i], &t.reads[i].table, err);
     }
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_mutation m;
     while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m))
         partitions[t.partition_count++] = (struct base_transaction_partition){m.table_id, m.pkey};
@@ -250,23 +250,23 @@ static int put_unguarded(struct node_session *session, const struct base_mutatio
     return rc == BASE_OK ? base_buf_put_slice(out, bytes) : rc;
 }
 
-static int collect_unguarded(struct node_session *session, const struct base_write *what,
+static int collect_unguarded(struct node_session *session, const struct base_write *spec,
                              struct base_buf *out, size_t *count)
 {
     const struct nodei_txn *txn = &session->txn;
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_arena arena;
     int rc = BASE_OK;
     base_arena_init(&arena);
     for (size_t guard = 0; rc == BASE_OK && base_reader_left(&in);) {
-        const size_t offset = (size_t)(in.p - what->mutations.data);
+        const size_t offset = (size_t)(in.p - spec->mutations.data);
         struct base_mutation m;
         if (!base_mutation_decode(&in, &m)) {
             rc = BASE_E_CORRUPT;
         } else if (guard < txn->guard_count && txn->guards[guard] == offset) {
             guard++;
         } else {
-            const uint8_t *start = what->mutations.data + offset;
+            const uint8_t *start = spec->mutations.data + offset;
             rc = put_unguarded(session, &m, base_slice(start, (size_t)(in.p - start)), &arena, out);
             ++*count;
         }
@@ -275,13 +275,13 @@ static int collect_unguarded(struct node_session *session, const struct base_wri
     return rc;
 }
 
-static int write_unguarded(struct node_session *session, const struct base_write *what,
+static int write_unguarded(struct node_session *session, const struct base_write *spec,
                            struct base_err *err)
 {
-    struct base_write rest = {.consistency = what->consistency, .logged = what->logged};
+    struct base_write rest = {.consistency = spec->consistency, .logged = spec->logged};
     struct base_buf bytes;
     base_buf_init(&bytes, SIZE_MAX / 2);
-    int rc = collect_unguarded(session, what, &bytes, &rest.mutation_count);
+    int rc = collect_unguarded(session, spec, &bytes, &rest.mutation_count);
     rest.mutations = base_buf_view(&bytes);
     rc = rc == BASE_OK ? nodei_write_unguarded(session, &rest, err)
                        : base_err_set(err, rc, "%s", base_err_words(rc));
@@ -290,18 +290,18 @@ static int write_unguarded(struct node_session *session, const struct base_write
 }
 
 static int commit_row_by_row(struct node_session *session, const struct base_schema *schema,
-                             const struct base_write *what, struct base_err *err)
+                             const struct base_write *spec, struct base_err *err)
 {
     const size_t count = session->txn.guard_count;
     size_t written = 0;
-    int rc = nodei_has_checked_reads(session) ? nodei_validate_reads(session, what, err) : BASE_OK;
+    int rc = nodei_has_checked_reads(session) ? nodei_validate_reads(session, spec, err) : BASE_OK;
     while (rc == BASE_OK && written < count) {
         const struct base_table *table;
         struct target target;
-        decode_guarded(session, what, written, 0, &target);
+        decode_guarded(session, spec, written, 0, &target);
         rc = find_table(schema, &target, &table, err);
         if (rc == BASE_OK)
-            rc = write_if_absent(session, table, &target, what->consistency,
+            rc = write_if_absent(session, table, &target, spec->consistency,
                                  session->txn.guards_are_local, err);
         written += rc == BASE_OK;
     }
@@ -309,23 +309,23 @@ static int commit_row_by_row(struct node_session *session, const struct base_sch
         return report_race(err);
     if (rc == BASE_E_CONDITION)
         (void)base_err_set(err, rc, "another connection inserted the next row first");
-    if (rc == BASE_OK && count < what->mutation_count)
-        rc = write_unguarded(session, what, err);
+    if (rc == BASE_OK && count < spec->mutation_count)
+        rc = write_unguarded(session, spec, err);
     if (rc == BASE_OK || written == 0)
         return rc;
     return base_err_wrap(err, rc, "partial write: the first %zu of %zu new rows remain inserted",
                          written, count);
 }
 
-int nodei_write_guarded(struct node_session *session, const struct base_write *what,
+int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
                         struct base_err *err)
 {
     struct base_schema *schema = node_schema(session->node);
     int rc = BASE_E_INVALID;
     if (!session->node->backend->evaluates_remotely && !nodei_has_checked_reads(session))
-        rc = commit_atomically(session, schema, what, err);
+        rc = commit_atomically(session, schema, spec, err);
     if (rc == BASE_E_INVALID)
-        rc = commit_row_by_row(session, schema, what, err);
+        rc = commit_row_by_row(session, schema, spec, err);
     base_schema_release(schema);
     return rc;
 }

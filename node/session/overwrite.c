@@ -80,19 +80,19 @@ static int raise_mutation(struct node_session *session, const struct base_table 
 }
 
 int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
-                             const struct base_write *what, struct base_err *err)
+                             const struct base_write *spec, struct base_err *err)
 {
     const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME};
-    struct base_write raised = *what;
+    struct base_write raised = *spec;
     struct base_arena arena;
     int rc = BASE_OK;
     base_arena_init(&arena);
     raised.condition = (struct base_slice){0};
     if (!table->options.transactional && !session->node->backend->evaluates_remotely)
         rc = raise_mutation(session, table, rule,
-                            what->consistency == BASE_CL_ANY ? BASE_CL_ONE : what->consistency,
+                            spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency,
                             &arena, &raised.mutations, err);
-    if (raised.mutations.data != what->mutations.data)
+    if (raised.mutations.data != spec->mutations.data)
         raised.bytes = NULL;
     if (rc == BASE_OK)
         rc = node_write(session, table, &raised, NULL, err);
@@ -152,7 +152,7 @@ static int stamp_partition(const struct commit *c, struct base_transaction_parti
 int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
                        struct base_buf *out, size_t *count, struct base_err *err)
 {
-    const struct base_write what = {.mutations = t->mutations, .mutation_count = t->mutation_count};
+    const struct base_write spec = {.mutations = t->mutations, .mutation_count = t->mutation_count};
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     struct commit c = {.session = session,
                        .schema = node_schema(session->node),
@@ -161,18 +161,18 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
     struct base_mutation *all = NULL;
     base_arena_init(&arena);
     base_arena_init(&scratch);
-    int rc = nodei_sort_mutations(&what, &arena, &all);
+    int rc = nodei_sort_mutations(&spec, &arena, &all);
     rc = describe_failure(rc == BASE_OK ? list_reads(&c, t, &arena) : rc, err);
-    for (size_t i = 0; rc == BASE_OK && i < what.mutation_count; i++)
+    for (size_t i = 0; rc == BASE_OK && i < spec.mutation_count; i++)
         c.is_serializable |= is_transactional(c.schema, all[i].table_id);
     *count = 0;
-    for (size_t i = 0; rc == BASE_OK && i < what.mutation_count; ++*count) {
+    for (size_t i = 0; rc == BASE_OK && i < spec.mutation_count; ++*count) {
         const struct base_transaction_partition partition = {all[i].table_id, all[i].pkey};
         struct base_buf merged;
         base_arena_reset(&scratch);
         base_buf_init_in_arena(&merged, &scratch, SIZE_MAX / 2);
         rc = describe_failure(
-            nodei_merge_partition(all, what.mutation_count, &i, &merged, &scratch), err);
+            nodei_merge_partition(all, spec.mutation_count, &i, &merged, &scratch), err);
         struct base_slice mutation = base_buf_view(&merged);
         if (rc == BASE_OK)
             rc = stamp_partition(&c, partition, &scratch, &mutation, err);
@@ -229,10 +229,10 @@ static int stamp_buffered_mutation(struct node_session *session, const struct ba
 }
 
 int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
-                         struct base_write *what, struct base_err *err)
+                         struct base_write *spec, struct base_err *err)
 {
     struct base_schema *schema = node_schema(session->node);
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     struct base_buf stamped;
     int rc = BASE_OK;
     base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
@@ -248,8 +248,8 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
             rc = describe_failure(base_buf_put_slice(&stamped, mutation), err);
     }
     base_schema_release(schema);
-    what->mutations = base_buf_view(&stamped);
-    what->bytes = NULL;
+    spec->mutations = base_buf_view(&stamped);
+    spec->bytes = NULL;
     return rc;
 }
 

@@ -23,7 +23,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
     BASE_ASSERT(!pages->awaited);
     drop_page(pages);
-    int rc = pages->ops->ask(pages, err);
+    int rc = pages->ops->request_next(pages, err);
     pages->awaited = rc == BASE_OK;
     return rc;
 }
@@ -183,7 +183,7 @@ static int merge(struct nodei_stream *stream, const struct base_read *cmd, struc
 
 int nodei_pages_read(struct node_session *session, const struct base_table *table,
                      struct base_read *cmd, int consistency, struct nodei_stream *stream,
-                     nodei_pages_ask_fn *ask, struct base_err *err)
+                     nodei_pages_ask_fn *request_next, struct base_err *err)
 {
     struct base_source *own;
     int rc = nodei_txn_source(session, cmd, &own, err);
@@ -191,7 +191,7 @@ int nodei_pages_read(struct node_session *session, const struct base_table *tabl
         return rc;
     /* A remote index could omit rows that match once the transaction's writes are merged in. */
     cmd->no_index |= own != NULL;
-    rc = ask(session, table, cmd, consistency, stream, err);
+    rc = request_next(session, table, cmd, consistency, stream, err);
     if (rc == BASE_OK)
         return merge(stream, cmd, own, err);
     if (own)

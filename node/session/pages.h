@@ -13,9 +13,9 @@ struct nodei_stream;
 
 struct nodei_pages_ops {
     /* Requests the next page without waiting. The first page was requested when the read began. */
-    int (*ask)(struct nodei_pages *pages, struct base_err *err);
+    int (*request_next)(struct nodei_pages *pages, struct base_err *err);
     /* Waits for the requested page (base/page/page.h, already validated). *page is valid
-     * until the next `ask`. Sets *more if further pages follow. */
+     * until the next `request_next`. Sets *more if further pages follow. */
     int (*take)(struct nodei_pages *pages, struct base_slice *page, bool *more,
                 struct base_err *err);
     void (*close)(struct nodei_pages *pages); /* ends the read; keeps the memory for reuse */
@@ -45,11 +45,11 @@ void nodei_pages_free(struct nodei_pages *pages); /* accepts NULL */
 typedef int nodei_pages_ask_fn(struct node_session *session, const struct base_table *table,
                                const struct base_read *cmd, int consistency,
                                struct nodei_stream *stream, struct base_err *err);
-/* Implements nodei_backend.read (backend.h) over pages. Starts the read with `ask` and opens
+/* Implements nodei_backend.read (backend.h) over pages. Starts the read with `request_next` and opens
  * stream->source as the merge of the pages and the transaction's own writes. */
 BASE_MUST int nodei_pages_read(struct node_session *session, const struct base_table *table,
                                struct base_read *cmd, int consistency, struct nodei_stream *stream,
-                               nodei_pages_ask_fn *ask, struct base_err *err);
+                               nodei_pages_ask_fn *request_next, struct base_err *err);
 /* Implements nodei_backend.park. Closes the pages and the source of the transaction's writes. */
 void nodei_pages_park(struct nodei_stream *stream);
 

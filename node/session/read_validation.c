@@ -136,7 +136,7 @@ void node_txn_set_read_scope(struct node_session *session, enum node_read_scope 
 /* Validation rounds. */
 
 struct round {
-    struct base_transaction what;
+    struct base_transaction spec;
     struct node_session *session;
     struct base_arena arena;
     struct base_read *cmds;
@@ -156,13 +156,13 @@ static int take_page(struct base_transaction_read *read, struct base_buf *page,
                            err);
 }
 
-static int decide(struct base_transaction *what, struct base_err *err)
+static int decide(struct base_transaction *spec, struct base_err *err)
 {
-    struct round *round = BASE_CONTAINER(what, struct round, what);
+    struct round *round = BASE_CONTAINER(spec, struct round, spec);
     const struct read_list *reads = &round->session->checked->partitions;
     int rc = BASE_OK;
-    for (size_t i = 0; i < what->read_count && rc == BASE_OK; i++) {
-        rc = take_page(&what->reads[i], round->page, err);
+    for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
+        rc = take_page(&spec->reads[i], round->page, err);
         if (rc != BASE_OK || i >= reads->count)
             break;
         const uint64_t sum = base_checksum(round->page->data, round->page->len);
@@ -173,8 +173,8 @@ static int decide(struct base_transaction *what, struct base_err *err)
             return conflict(err);
         }
     }
-    what->mutations = base_buf_view(&round->mutations);
-    what->mutation_count = round->mutation_count;
+    spec->mutations = base_buf_view(&round->mutations);
+    spec->mutation_count = round->mutation_count;
     return rc;
 }
 
@@ -182,13 +182,13 @@ static int add_partition(struct round *round, const struct base_uuid *table_id,
                          struct base_slice pkey)
 {
     struct base_transaction_partition *all =
-        (struct base_transaction_partition *)(uintptr_t)round->what.partitions;
-    for (size_t i = 0; i < round->what.partition_count; i++)
+        (struct base_transaction_partition *)(uintptr_t)round->spec.partitions;
+    for (size_t i = 0; i < round->spec.partition_count; i++)
         if (base_uuid_equal(all[i].table_id, *table_id) && base_slice_equal(all[i].pkey, pkey))
             return BASE_OK;
-    if (round->what.partition_count == BASE_TRANSACTION_PARTITIONS_MAX)
+    if (round->spec.partition_count == BASE_TRANSACTION_PARTITIONS_MAX)
         return BASE_E_LIMIT;
-    all[round->what.partition_count++] = (struct base_transaction_partition){*table_id, pkey};
+    all[round->spec.partition_count++] = (struct base_transaction_partition){*table_id, pkey};
     return BASE_OK;
 }
 
@@ -196,7 +196,7 @@ static int add_read(struct round *round, const struct base_schema *schema,
                     const struct base_uuid *table_id, struct base_slice command,
                     struct base_err *err)
 {
-    const size_t at = round->what.read_count;
+    const size_t at = round->spec.read_count;
     struct base_command decoded;
     const struct base_table *table = base_schema_table_by_id(schema, *table_id);
     if (!table)
@@ -206,8 +206,8 @@ static int add_read(struct round *round, const struct base_schema *schema,
         return rc;
     round->cmds[at] = decoded.cmd;
     round->cmds[at].now_s = node_now_s(round->session->node);
-    round->what.reads[at] = (struct base_transaction_read){.table = table, .cmd = &round->cmds[at]};
-    round->what.read_count++;
+    round->spec.reads[at] = (struct base_transaction_read){.table = table, .cmd = &round->cmds[at]};
+    round->spec.read_count++;
     return add_partition(round, table_id, decoded.cmd.pkey);
 }
 
@@ -226,8 +226,8 @@ static int add_writes(struct round *round)
         round->mutation_count += rc == BASE_OK;
     }
     base_arena_fini(&scratch);
-    round->what.footprint = base_buf_view(&round->mutations);
-    round->what.consistency = write->consistency;
+    round->spec.footprint = base_buf_view(&round->mutations);
+    round->spec.consistency = write->consistency;
     return rc;
 }
 
@@ -238,16 +238,16 @@ static int run_round(struct node_session *session, const struct base_table *tabl
                      struct base_buf *page, struct base_err *err)
 {
     const struct read_list *reads = &session->checked->partitions;
-    struct round round = {.session = session, .write = write, .page = page, .what.decide = decide};
+    struct round round = {.session = session, .write = write, .page = page, .spec.decide = decide};
     struct base_schema *schema = node_schema(session->node);
     base_arena_init(&round.arena);
     base_buf_init(&round.mutations, SIZE_MAX / 2);
     round.cmds = base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.cmds);
-    round.what.reads =
-        base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.what.reads);
-    round.what.partitions = base_arena_alloc(&round.arena, BASE_TRANSACTION_PARTITIONS_MAX *
-                                                               sizeof *round.what.partitions);
-    int rc = round.cmds && round.what.reads && round.what.partitions ? BASE_OK : BASE_E_NOMEM;
+    round.spec.reads =
+        base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.spec.reads);
+    round.spec.partitions = base_arena_alloc(&round.arena, BASE_TRANSACTION_PARTITIONS_MAX *
+                                                               sizeof *round.spec.partitions);
+    int rc = round.cmds && round.spec.reads && round.spec.partitions ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
         rc = add_read(&round, schema, &reads->all[i].table_id, reads->all[i].command, err);
     if (rc == BASE_OK && command.len)
@@ -262,7 +262,7 @@ static int run_round(struct node_session *session, const struct base_table *tabl
     else if (rc != BASE_OK)
         (void)base_err_set(err, rc, "%s", base_err_message(err, rc));
     if (rc == BASE_OK)
-        rc = nodei_transact_now(session, &round.what, err);
+        rc = nodei_transact_now(session, &round.spec, err);
     if (round.conflict)
         rc = conflict(err);
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)

@@ -44,19 +44,19 @@ struct nodei_suspended_txn {
 };
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
 void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);
-/* Commits `what`, the transaction's buffer, if its guards hold (insert_if_absent.c). */
-BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *what,
+/* Commits `spec`, the transaction's buffer, if its guards hold (insert_if_absent.c). */
+BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
                                   struct base_err *err);
 /* Commits writes of the transaction that have no guard, after validating its reads. */
-BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct base_write *what,
+BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct base_write *spec,
                                     struct base_err *err);
 /* Like nodei_write_unguarded, but does not validate the reads. */
-BASE_MUST int nodei_txn_send(struct node_session *session, const struct base_write *what,
+BASE_MUST int nodei_txn_send(struct node_session *session, const struct base_write *spec,
                              struct base_err *err);
 /* Evaluates what->condition on the rows that the session sees. If it holds, passes the mutation to
  * node_write; otherwise returns CONDITION. The caller prevents or detects concurrent changes. */
 BASE_MUST int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
-                                       const struct base_write *what, struct base_buf *current,
+                                       const struct base_write *spec, struct base_buf *current,
                                        struct base_err *err);
 /* Returns true if a write updates counters, and so is not idempotent. `table` is the table of one
  * of its mutations, or NULL for the session's transaction. */
@@ -74,9 +74,9 @@ BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *e
  * materialized view updates. */
 BASE_MUST int nodei_store_write(struct node_session *session, struct base_slice mutations,
                                 size_t mutation_count, bool durable, struct base_err *err);
-/* Writes `what` to a standalone store, in one group with the materialized view updates that it
+/* Writes `spec` to a standalone store, in one group with the materialized view updates that it
  * causes. */
-BASE_MUST int nodei_write_with_views(struct node_session *session, const struct base_write *what,
+BASE_MUST int nodei_write_with_views(struct node_session *session, const struct base_write *spec,
                                      bool durable, struct base_err *err);
 /* Returns OK once the materialized view of a standalone store is complete. An unfinished build is
  * resumed on the caller's thread, which must be outside the store; a build in another thread is
@@ -85,21 +85,21 @@ BASE_MUST int nodei_write_with_views(struct node_session *session, const struct 
 BASE_MUST int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err);
 /* Executes a CQL transaction immediately. Returns INVALID if the backend does not support
  * transactions, or inside an SQL transaction (see nodei_refuse_unchecked). */
-BASE_MUST int nodei_transact(struct node_session *session, struct base_transaction *what,
+BASE_MUST int nodei_transact(struct node_session *session, struct base_transaction *spec,
                              struct base_err *err);
 
 /* Like nodei_transact, but may be used inside an SQL transaction. */
-BASE_MUST int nodei_transact_now(struct node_session *session, struct base_transaction *what,
+BASE_MUST int nodei_transact_now(struct node_session *session, struct base_transaction *spec,
                                  struct base_err *err);
 
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
 /* Issues the timestamps of one commit, and returns base_overwrite.commit_us. */
 int64_t nodei_take_commit_time(struct node *node);
-/* Passes the single mutation of `what`, whose condition has been found to hold, to node_write. It
+/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. It
  * is first raised above the data that the session sees, unless its commit will do that. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
-                                       const struct base_write *what, struct base_err *err);
+                                       const struct base_write *spec, struct base_err *err);
 /* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
  * sets *count. For a standalone store; the caller holds the locks of the partitions. */
 BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
@@ -107,7 +107,7 @@ BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base
 /* Replaces the timestamps of the mutations of transactional tables with the current time, so that a
  * transaction's statements take effect in their order. The new mutations live in `arena`. */
 BASE_MUST int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
-                                   struct base_write *what, struct base_err *err);
+                                   struct base_write *spec, struct base_err *err);
 /* Like nodei_txn_source, but the writes win against all rows of `page`, as they will at commit. */
 BASE_MUST int nodei_txn_source_above(struct node_session *session, const struct base_read *cmd,
                                      struct base_slice page, struct base_source **out,
@@ -167,7 +167,7 @@ void nodei_write_call_free(struct nodei_write_call *call);
 int nodei_read_level(const struct base_table *table, const struct base_read *cmd, int consistency);
 /* Decodes the write's mutations into an array in `arena`, sorted by table and partition. Returns
  * NOMEM or CORRUPT on failure. */
-BASE_MUST int nodei_sort_mutations(const struct base_write *what, struct base_arena *arena,
+BASE_MUST int nodei_sort_mutations(const struct base_write *spec, struct base_arena *arena,
                                    struct base_mutation **out);
 /* Merges the sorted mutations of the partition at index *at into one and appends it to `out`.
  * Advances *at to the next partition. */
@@ -178,15 +178,15 @@ BASE_MUST int nodei_merge_partition(const struct base_mutation *all, size_t coun
 void nodei_write_start(struct nodei_cluster *cluster, struct repl_write *write);
 /* Call from the write's `done`. Replaces a failure by INVALID if one of its tables was dropped. */
 void nodei_write_check_dropped(struct node *node, struct repl_write *write);
-/* Starts a transaction, whose `what` and `done` the caller has set. Call on the loop thread. */
+/* Starts a transaction, whose `spec` and `done` the caller has set. Call on the loop thread. */
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *transaction);
 /* Runs a transaction on the loop thread and waits for it. Used by nodei_backend_cluster. */
-BASE_MUST int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *what,
+BASE_MUST int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *spec,
                                         struct base_err *err);
 
-/* Starts the schema change `what`, which must stay valid until change->done is called. Call on the
+/* Starts the schema change `spec`, which must stay valid until change->done is called. Call on the
  * loop thread. */
 void nodei_change_start(struct node *node, struct nodei_change *change,
-                        const struct base_change *what);
+                        const struct base_change *spec);
 
 #endif

@@ -49,7 +49,7 @@ static int add_updates(struct node_session *session, const struct base_view_part
     return rc;
 }
 
-int nodei_write_with_views(struct node_session *session, const struct base_write *what,
+int nodei_write_with_views(struct node_session *session, const struct base_write *spec,
                            bool durable, struct base_err *err)
 {
     struct node *node = session->node;
@@ -61,15 +61,15 @@ int nodei_write_with_views(struct node_session *session, const struct base_write
     base_buf_init(&group, UPDATES_MAX);
     pthread_mutex_lock(&node->views_mutex);
     struct base_schema *schema = node_schema(node);
-    int rc = base_buf_put_slice(&group, what->mutations);
+    int rc = base_buf_put_slice(&group, spec->mutations);
     if (rc == BASE_OK)
-        rc = base_view_partitions(schema, what->mutations, &arena, &partition);
+        rc = base_view_partitions(schema, spec->mutations, &arena, &partition);
     if (rc != BASE_OK)
         (void)base_err_set(err, rc, "materialized views: %s", base_err_words(rc));
     for (; rc == BASE_OK && partition; partition = partition->next)
         rc = add_updates(session, partition, &arena, &w, err);
     if (rc == BASE_OK)
-        rc = nodei_store_write(session, base_buf_view(&group), what->mutation_count + w.count,
+        rc = nodei_store_write(session, base_buf_view(&group), spec->mutation_count + w.count,
                                durable, err);
     base_schema_release(schema);
     pthread_mutex_unlock(&node->views_mutex);

@@ -93,12 +93,12 @@ static void empty(struct nodei_txn *txn)
 }
 
 static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *what, bool durable, struct base_buf *current,
+                     const struct base_write *spec, bool durable, struct base_buf *current,
                      struct base_err *err)
 {
     for (;;) {
         const struct nodei_backend *backend = session->node->backend;
-        int rc = backend->write(session, table, what, durable, current, err);
+        int rc = backend->write(session, table, spec, durable, current, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
     }
@@ -106,22 +106,22 @@ static int write_now(struct node_session *session, const struct base_table *tabl
 
 /* Sends an unconditional write. `table` is the table of one of the mutations, or NULL. */
 static int send(struct node_session *session, const struct base_table *table,
-                const struct base_write *what, bool durable, struct base_err *err)
+                const struct base_write *spec, bool durable, struct base_err *err)
 {
-    return write_now(session, table, what, durable, NULL, err);
+    return write_now(session, table, spec, durable, NULL, err);
 }
 
-int nodei_txn_send(struct node_session *session, const struct base_write *what,
+int nodei_txn_send(struct node_session *session, const struct base_write *spec,
                    struct base_err *err)
 {
-    return send(session, NULL, what, session->txn.durable, err);
+    return send(session, NULL, spec, session->txn.durable, err);
 }
 
-int nodei_write_unguarded(struct node_session *session, const struct base_write *what,
+int nodei_write_unguarded(struct node_session *session, const struct base_write *spec,
                           struct base_err *err)
 {
-    return nodei_has_checked_reads(session) ? nodei_write_checked(session, what, err)
-                                            : nodei_txn_send(session, what, err);
+    return nodei_has_checked_reads(session) ? nodei_write_checked(session, spec, err)
+                                            : nodei_txn_send(session, spec, err);
 }
 
 static int apply(struct node_session *session, struct base_err *err)
@@ -129,14 +129,14 @@ static int apply(struct node_session *session, struct base_err *err)
     struct nodei_txn *txn = &session->txn;
     if (txn->count == 0)
         return BASE_OK;
-    const struct base_write what = {
+    const struct base_write spec = {
         .mutations = txn->first ? txn->first_mutations : base_buf_view(&txn->buf),
         .bytes = txn->first,
         .mutation_count = txn->count,
         .consistency = txn->consistency,
         .logged = !node_session_batch_unlogged(session) && txn->count > 1};
-    const int rc = txn->guard_count ? nodei_write_guarded(session, &what, err)
-                                    : nodei_write_unguarded(session, &what, err);
+    const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
+                                    : nodei_write_unguarded(session, &spec, err);
     if (rc == BASE_OK)
         empty(txn);
     return rc;
@@ -159,60 +159,60 @@ static int buffer_write(struct node_session *session, const struct base_table *t
 }
 
 static int append(struct node_session *session, const struct base_table *table,
-                  const struct base_write *what, bool durable, struct base_err *err)
+                  const struct base_write *spec, bool durable, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const bool counts = base_table_has_counters(table);
     const int consistency =
-        txn->count ? stronger_consistency(txn->consistency, what->consistency) : what->consistency;
+        txn->count ? stronger_consistency(txn->consistency, spec->consistency) : spec->consistency;
     if (txn->count && txn->counts != counts) /* Cassandra's rule for batches */
         return base_err_set(
             err, BASE_E_INVALID,
             "a transaction cannot modify both counter and non-counter tables; commit in between");
-    if (what->bytes && txn->count == 0 && txn->mark_count == 0 &&
-        what->mutations.len <= txn->buf.len_max) {
-        txn->first = base_shared_acquire(what->bytes);
-        txn->first_mutations = what->mutations;
+    if (spec->bytes && txn->count == 0 && txn->mark_count == 0 &&
+        spec->mutations.len <= txn->buf.len_max) {
+        txn->first = base_shared_acquire(spec->bytes);
+        txn->first_mutations = spec->mutations;
     } else {
-        int rc = buffer_write(session, table, what->mutations, consistency, err);
+        int rc = buffer_write(session, table, spec->mutations, consistency, err);
         if (rc != BASE_OK)
             return rc;
     }
     txn->consistency = consistency;
     txn->counts = counts;
-    txn->count += what->mutation_count;
+    txn->count += spec->mutation_count;
     txn->durable = txn->durable || durable;
     return BASE_OK;
 }
 
 /* Returns false if no mutation is of a transactional table, or if Cassandra orders the writes. */
 static bool may_be_transactional(const struct node_session *session, const struct base_table *table,
-                                 const struct base_write *what)
+                                 const struct base_write *spec)
 {
     return atomic_load_explicit(&session->node->transactional, memory_order_relaxed) &&
-           (table->options.transactional || what->mutation_count > 1) &&
+           (table->options.transactional || spec->mutation_count > 1) &&
            session->node->backend->transact;
 }
 
 static int append_stamped(struct node_session *session, const struct base_table *table,
-                          struct base_write what, bool durable, struct base_err *err)
+                          struct base_write spec, bool durable, struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = nodei_stamp_buffered(session, &arena, &what, err);
+    int rc = nodei_stamp_buffered(session, &arena, &spec, err);
     if (rc == BASE_OK)
-        rc = append(session, table, &what, durable, err);
+        rc = append(session, table, &spec, durable, err);
     base_arena_fini(&arena);
     return rc;
 }
 
 /* Sends an unconditional write immediately, or buffers it in the open transaction. */
 static int write_plain(struct node_session *session, const struct base_table *table,
-                       const struct base_write *what, struct base_err *err)
+                       const struct base_write *spec, struct base_err *err)
 {
     bool durable = false;
     struct nodei_txn *txn = &session->txn;
-    int rc = nodei_check_consistency(what->consistency, true, err);
+    int rc = nodei_check_consistency(spec->consistency, true, err);
     for (const struct nodei_backend *backend = NULL;
          rc == BASE_OK || (rc == BASE_E_CLOSED && backend != session->node->backend);) {
         backend = session->node->backend;
@@ -225,24 +225,24 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     bool whole = !txn->open;
     if (!whole && node_session_batch_unlogged(session)) {
         size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
-        if (txn->buf.len + what->mutations.len > chunk)
+        if (txn->buf.len + spec->mutations.len > chunk)
             rc = apply(session, err);
-        whole = what->mutations.len > chunk;
+        whole = spec->mutations.len > chunk;
     }
     if (rc != BASE_OK)
         return rc;
     if (whole)
-        return send(session, table, what, durable, err);
-    rc = BASE_UNLIKELY(may_be_transactional(session, table, what))
-             ? append_stamped(session, table, *what, durable, err)
-             : append(session, table, what, durable, err);
+        return send(session, table, spec, durable, err);
+    rc = BASE_UNLIKELY(may_be_transactional(session, table, spec))
+             ? append_stamped(session, table, *spec, durable, err)
+             : append(session, table, spec, durable, err);
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
 int node_write(struct node_session *session, const struct base_table *table,
-               const struct base_write *what, struct base_buf *current, struct base_err *err)
+               const struct base_write *spec, struct base_buf *current, struct base_err *err)
 {
-    BASE_ASSERT(what->mutation_count > 0 && what->mutations.len > 0);
+    BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
     int rc = nodei_check_usable(session->node, err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
@@ -256,24 +256,24 @@ int node_write(struct node_session *session, const struct base_table *table,
         rc = nodei_prepare_access(session, table, true, &is_checked, err);
     if (rc != BASE_OK)
         return rc;
-    if (!what->condition.len)
-        rc = write_plain(session, table, what, err);
+    if (!spec->condition.len)
+        rc = write_plain(session, table, spec, err);
     else if (is_checked || (session->txn.open && !session->node->backend->evaluates_remotely))
-        rc = nodei_evaluate_and_write(session, table, what, current, err);
+        rc = nodei_evaluate_and_write(session, table, spec, current, err);
     else if (session->txn.open)
         rc = base_err_set(
             err, BASE_E_INVALID,
             "a conditional write in a cluster is evaluated immediately, so it cannot be part of an "
             "SQL transaction; commit first, or use a transactional table");
     else
-        rc = write_now(session, table, what, true, current, err);
+        rc = write_now(session, table, spec, true, current, err);
     if (rc == BASE_OK || rc == BASE_E_CONDITION)
         return rc;
     return base_err_wrap(err, rc, "write to %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                          BASE_SLICE_ARG(table->name));
 }
 
-int nodei_transact(struct node_session *session, struct base_transaction *what,
+int nodei_transact(struct node_session *session, struct base_transaction *spec,
                    struct base_err *err)
 {
     if (session->txn.count)
@@ -283,10 +283,10 @@ int nodei_transact(struct node_session *session, struct base_transaction *what,
     int rc = nodei_refuse_unchecked(session, NULL, "CQL BEGIN TRANSACTION", err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
-    return rc == BASE_OK ? nodei_transact_now(session, what, err) : rc;
+    return rc == BASE_OK ? nodei_transact_now(session, spec, err) : rc;
 }
 
-int nodei_transact_now(struct node_session *session, struct base_transaction *what,
+int nodei_transact_now(struct node_session *session, struct base_transaction *spec,
                        struct base_err *err)
 {
     int rc = nodei_check_usable(session->node, err);
@@ -299,7 +299,7 @@ int nodei_transact_now(struct node_session *session, struct base_transaction *wh
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction cannot read a transactional table over "
                                 "cassandra://; connect with http://, or use CQL BEGIN TRANSACTION");
-        rc = backend->transact(session, what, err);
+        rc = backend->transact(session, spec, err);
         if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
         rc = BASE_OK;

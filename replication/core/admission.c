@@ -78,7 +78,7 @@ static bool touches_user_table(const struct repl *repl, const struct repl_store_
     return false;
 }
 
-enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op)
+enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *op)
 {
     BASE_ASSERT(repl->ports.store && op->done != store_op_done);
     repl->store_ops++;
@@ -99,10 +99,10 @@ enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op)
         return REPL_DONE;
     }
     bool views = op->kind == REPL_STORE_WRITE && repl->schema->view_count && !op->views_known;
-    enum repl_answer answer = BASE_UNLIKELY(views)
-                                  ? repl->views_submit(repl, op)
-                                  : repl->ports.store->ops->submit(repl->ports.store, op);
-    if (answer == REPL_DONE)
+    enum repl_progress progress = BASE_UNLIKELY(views)
+                                      ? repl->views_submit(repl, op)
+                                      : repl->ports.store->ops->submit(repl->ports.store, op);
+    if (progress == REPL_DONE)
         finish_store_op(repl, op);
-    return answer;
+    return progress;
 }

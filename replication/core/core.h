@@ -290,7 +290,7 @@ struct repl {
     bool (*is_alive)(const struct repl *repl, struct base_uuid host_id);
     /* Replaces the store's `submit` for writes while materialized views exist
      * (replication/view/update.c). */
-    enum repl_answer (*views_submit)(struct repl *repl, struct repl_store_op *op);
+    enum repl_progress (*views_submit)(struct repl *repl, struct repl_store_op *op);
     const struct repli_decisions *decisions;
     size_t undecided;   /* partitions with a possibly chosen write that is not applied here yet */
     bool is_abstaining; /* this node has lost Paxos state (replication/paxos/recovery.c) */
@@ -360,8 +360,8 @@ struct base_slice repli_name(const struct repl *repl, struct base_uuid host_id);
 void repli_publish(struct repl *repl, struct base_schema *schema, struct ring_state *ring);
 /* Clears the placement cache. */
 void repli_placements_clear(struct repl *repl);
-/* Notifies the subsystems that the node `who` has reached `epoch`. */
-void repli_note_peer_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch);
+/* Notifies the subsystems that the node `peer_id` has reached `epoch`. */
+void repli_note_peer_epoch(struct repl *repl, struct base_uuid peer_id, uint64_t epoch);
 /* Notifies the subsystems and the owner that a member's liveness has changed. Called by
  * replication/gossip/gossip.c and replication/metadata/coordinator_only.c. */
 void repli_liveness_changed(struct repl *repl, size_t member, bool alive);
@@ -385,7 +385,7 @@ BASE_MUST int repli_stamp(const struct repl *repl, struct base_buf *mutations, u
 
 /* Submits an operation to the store port and counts it until it completes, which closing depends
  * on. Wraps the operation's `done` so that it runs inside an event. */
-enum repl_answer repli_store_submit(struct repl *repl, struct repl_store_op *op);
+enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *op);
 /* Begin and end an event. Events may nest, and the outermost one reads the clock and sets the
  * alarm. A port's `done` callback must enclose its work in these calls. */
 void repli_event_begin(struct repl *repl);

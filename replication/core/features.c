@@ -35,7 +35,7 @@ const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
     [REPL_FEATURE_DATED_HINTS] = {"forwarded hints with their age", 3},
     [REPL_FEATURE_PAXOS_RECORDS] = {"streaming of completed Paxos rounds", 3},
     /* Always belongs to the next version, so that tests can upgrade to it (tests/upgrade). */
-    [REPL_FEATURE_MADE_UP] = {"made-up tables", BASE_VERSION_GREATEST + 1},
+    [REPL_FEATURE_TEST_ONLY] = {"made-up tables", BASE_VERSION_GREATEST + 1},
 };
 
 unsigned repl_version(const struct repl *repl)
@@ -125,7 +125,7 @@ static enum repl_feature required_feature(const struct base_change *change)
                    : REPL_FEATURE_VIEWS;
     for (size_t i = 0; extensions && i < extensions->count; i++)
         if (base_slice_equal(extensions->items[i].key, BASE_SLICE_LIT("made_up")))
-            return REPL_FEATURE_MADE_UP;
+            return REPL_FEATURE_TEST_ONLY;
     if (change->table_new && base_table_has_counters(change->table_new))
         return REPL_FEATURE_COUNTERS;
     return REPL_FEATURE_COUNT;

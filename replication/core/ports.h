@@ -29,7 +29,7 @@ struct repl_store_ops;
 struct repl_transport_ops;
 struct ring_state;
 
-enum repl_answer { REPL_DONE, REPL_PENDING };
+enum repl_progress { REPL_DONE, REPL_PENDING };
 
 enum repl_lane {                   /* connection types, which do not block each other */
                  REPL_LANE_GOSSIP, /* gossip and metadata */
@@ -187,7 +187,7 @@ struct repl_store {
     const struct repl_store_ops *ops;
 };
 struct repl_store_ops {
-    enum repl_answer (*submit)(struct repl_store *store, struct repl_store_op *op);
+    enum repl_progress (*submit)(struct repl_store *store, struct repl_store_op *op);
 };
 
 enum repl_meta_kind {
@@ -238,7 +238,7 @@ struct repl_meta {
     const struct repl_meta_ops *ops;
 };
 struct repl_meta_ops {
-    enum repl_answer (*submit)(struct repl_meta *meta, struct repl_meta_op *op);
+    enum repl_progress (*submit)(struct repl_meta *meta, struct repl_meta_op *op);
 };
 
 /* Features added after the first release. Each may be used only once all members support it
@@ -258,7 +258,7 @@ enum repl_feature {
     REPL_FEATURE_LOG_HISTORY,
     REPL_FEATURE_DATED_HINTS,
     REPL_FEATURE_PAXOS_RECORDS,
-    REPL_FEATURE_MADE_UP, /* for tests */
+    REPL_FEATURE_TEST_ONLY, /* for tests */
     REPL_FEATURE_COUNT,
 };
 struct repl_feature_info {
@@ -268,13 +268,13 @@ struct repl_feature_info {
 extern const struct repl_feature_info repl_features[REPL_FEATURE_COUNT];
 
 /* A trace observer, which is called for each replica request and response of a client request. The
- * callbacks run inside events and must not start any operation. `what` is READ, WRITE and so on.
+ * callbacks run inside events and must not start any operation. `spec` is READ, WRITE and so on.
  * `address` is the replica's, which may be this node. */
 struct repl_trace_observer {
-    void (*asked)(struct repl_trace_observer *observer, const char *what,
-                  struct base_slice address);
-    void (*answered)(struct repl_trace_observer *observer, const char *what,
-                     struct base_slice address, int rc);
+    void (*on_request)(struct repl_trace_observer *observer, const char *spec,
+                       struct base_slice address);
+    void (*on_response)(struct repl_trace_observer *observer, const char *spec,
+                        struct base_slice address, int rc);
     uint64_t id; /* assigned by repl_trace_observer_begin(); never 0 */
     struct repl_trace_observer *next;
 };
@@ -493,7 +493,7 @@ struct repl_outcome {
  * repl_write_start() returns. */
 struct repl_write {
     /* Its bytes must remain valid until `done`. */
-    struct base_write what;
+    struct base_write spec;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_write *write);
     struct repl_outcome outcome;
@@ -508,7 +508,7 @@ struct repl_write {
  * repl_transaction_start() returns. After UNKNOWN or TIMEOUT it may or may not have been
  * applied. */
 struct repl_transaction {
-    struct base_transaction *what;
+    struct base_transaction *spec;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_transaction *transaction);
     struct repl_outcome outcome;

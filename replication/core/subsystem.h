@@ -29,7 +29,7 @@ struct repli_subsystem {
     void (*on_epoch)(struct repl *repl);
     /* Reports that the node `host_id` is at `epoch`, which need not be later than the local
      * epoch. */
-    void (*heard_epoch)(struct repl *repl, struct base_uuid host_id, uint64_t epoch);
+    void (*peer_epoch)(struct repl *repl, struct base_uuid host_id, uint64_t epoch);
     /* Report that a peer has come back up, and that a message could not be delivered to a peer. */
     void (*on_alive)(struct repl *repl, struct base_uuid host_id);
     void (*on_undelivered)(struct repl *repl, struct base_uuid host_id);

@@ -160,8 +160,8 @@ const struct repl_stats *repl_get_stats(const struct repl *repl)
     return &repl->stats;
 }
 
-void repli_note_peer_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
+void repli_note_peer_epoch(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
 {
-    REPLI_EACH_SUBSYSTEM(repl, subsystem, heard_epoch)
-    subsystem->heard_epoch(repl, who, epoch);
+    REPLI_EACH_SUBSYSTEM(repl, subsystem, peer_epoch)
+    subsystem->peer_epoch(repl, peer_id, epoch);
 }

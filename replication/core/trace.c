@@ -43,7 +43,7 @@ void repli_trace_request(struct repl *repl, uint64_t id, const char *what, struc
 {
     struct repl_trace_observer *observer = find(repl, id);
     if (observer)
-        observer->asked(observer, what, repli_name(repl, host_id));
+        observer->on_request(observer, what, repli_name(repl, host_id));
 }
 
 void repli_trace_response(struct repl *repl, uint64_t id, const char *what,
@@ -51,7 +51,7 @@ void repli_trace_response(struct repl *repl, uint64_t id, const char *what,
 {
     struct repl_trace_observer *observer = find(repl, id);
     if (observer)
-        observer->answered(observer, what, repli_name(repl, host_id), rc);
+        observer->on_response(observer, what, repli_name(repl, host_id), rc);
 }
 
 /* Only the verbs that client requests can cause have names. */

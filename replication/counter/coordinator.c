@@ -477,19 +477,19 @@ static void advance_request(struct repl *repl, struct counter_request *c)
 bool repli_is_counter_write(const struct repl *repl, const struct repl_write *write)
 {
     struct base_uuid id;
-    if (write->what.mutations.len < sizeof id.b)
+    if (write->spec.mutations.len < sizeof id.b)
         return false;
-    memcpy(id.b, write->what.mutations.data, sizeof id.b);
+    memcpy(id.b, write->spec.mutations.data, sizeof id.b);
     const struct base_table *table = base_schema_table_by_id(repl->schema, id);
     return table && base_table_has_counters(table);
 }
 
 static int validate_request(struct repl *repl, struct repl_write *write)
 {
-    struct base_reader in = base_reader(write->what.mutations);
+    struct base_reader in = base_reader(write->spec.mutations);
     size_t n = 0;
     int rc = repli_write_check_allowed(repl, true, &write->outcome.err);
-    if (rc == BASE_OK && write->what.condition.len)
+    if (rc == BASE_OK && write->spec.condition.len)
         rc = refuse(&write->outcome, BASE_E_INVALID,
                     "Conditional updates are not supported on counter tables");
     for (; rc == BASE_OK && base_reader_left(&in) > 0; n++) {
@@ -499,9 +499,9 @@ static int validate_request(struct repl *repl, struct repl_write *write)
         if (!base_mutation_decode(&in, &m))
             return refuse(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
         rc = repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
-                                       write->what.consistency, NULL, &m, &leader, &write->outcome);
+                                       write->spec.consistency, NULL, &m, &leader, &write->outcome);
     }
-    if (rc == BASE_OK && n != write->what.mutation_count)
+    if (rc == BASE_OK && n != write->spec.mutation_count)
         rc = refuse(&write->outcome, BASE_E_INVALID,
                     "write: the number of mutations does not match the declared count");
     return rc;
@@ -509,15 +509,15 @@ static int validate_request(struct repl *repl, struct repl_write *write)
 
 /* Takes a reference to the mutations, or copies them. The local leader may still read them after
  * the client has received a timeout. */
-static int retain_mutations(struct counter_request *c, const struct base_write *what)
+static int retain_mutations(struct counter_request *c, const struct base_write *spec)
 {
     struct base_buf copy;
-    c->remaining = base_reader(what->mutations);
-    c->bytes = base_shared_acquire(what->bytes);
+    c->remaining = base_reader(spec->mutations);
+    c->bytes = base_shared_acquire(spec->bytes);
     if (c->bytes)
         return BASE_OK;
     base_buf_init_shared(&copy, SIZE_MAX / 2);
-    if (base_buf_put_slice(&copy, what->mutations) != BASE_OK)
+    if (base_buf_put_slice(&copy, spec->mutations) != BASE_OK)
         return BASE_E_NOMEM;
     c->remaining = base_reader(base_buf_view(&copy));
     c->bytes = base_buf_share(&copy);
@@ -528,18 +528,18 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
 {
     struct repli_counters *counters = repl->counters;
     const size_t tasks =
-        write->what.mutation_count < TASKS_MAX ? write->what.mutation_count : TASKS_MAX;
+        write->spec.mutation_count < TASKS_MAX ? write->spec.mutation_count : TASKS_MAX;
     struct counter_request *c = calloc(1, sizeof *c + tasks * sizeof c->tasks[0]);
-    if (!c || retain_mutations(c, &write->what) != BASE_OK) {
+    if (!c || retain_mutations(c, &write->spec) != BASE_OK) {
         free(c);
         return NULL;
     }
     c->repl = repl;
     c->write = write;
-    c->remaining_count = write->what.mutation_count;
+    c->remaining_count = write->spec.mutation_count;
     c->started_ns = repli_now(repl);
     c->timeout_ns = write->timeout_ns ? write->timeout_ns : repl->config.counter_timeout_ns;
-    c->consistency = write->what.consistency;
+    c->consistency = write->spec.consistency;
     c->task_count = tasks;
     c->next = counters->requests;
     if (c->next)
@@ -551,7 +551,7 @@ static struct counter_request *new_request(struct repl *repl, struct repl_write 
 
 void repli_counter_start(struct repl *repl, struct repl_write *write)
 {
-    const size_t cost = write->what.mutations.len + OP_COST;
+    const size_t cost = write->spec.mutations.len + OP_COST;
     struct counter_request *c = NULL;
     repli_write_reset_outcome(write);
     write->outcome.write_type = REPL_WRITE_COUNTER;

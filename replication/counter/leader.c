@@ -215,14 +215,14 @@ static void replicate(struct repl *repl, struct round *r)
 {
     r->queue->round = NULL; /* the next round may start */
     r->write = (struct repl_write){
-        .what = {.mutations = base_buf_view(&r->shards),
+        .spec = {.mutations = base_buf_view(&r->shards),
                  .mutation_count = 1,
                  .consistency = r->updates->consistency},
         .timeout_ns = time_left(repl, r),
         .done = replication_done,
     };
     r->bytes = base_buf_share(&r->shards);
-    r->write.what.bytes = r->bytes;
+    r->write.spec.bytes = r->bytes;
     repli_write_lead(repl, &r->write);
 }
 
@@ -261,7 +261,7 @@ static struct base_uuid get_counter_id(struct repl *repl)
     return leader->counter_id;
 }
 
-static enum repl_answer submit_read(struct repl *repl, struct round *r)
+static enum repl_progress submit_read(struct repl *repl, struct round *r)
 {
     store_op_init(r, REPL_STORE_READ);
     r->stage = STAGE_READING;
@@ -275,7 +275,7 @@ static enum repl_answer submit_read(struct repl *repl, struct round *r)
     return repli_store_submit(repl, &r->store_op);
 }
 
-static enum repl_answer submit_write(struct repl *repl, struct round *r)
+static enum repl_progress submit_write(struct repl *repl, struct round *r)
 {
     store_op_init(r, REPL_STORE_WRITE);
     r->stage = STAGE_WRITING;
@@ -325,7 +325,7 @@ static bool is_outdated(const struct repl *repl, const struct round *r)
 
 /* Advances a queue's round by one stage. After DONE, the round is at another stage or has left the
  * queue. */
-static enum repl_answer step(struct repl *repl, struct round *r)
+static enum repl_progress step(struct repl *repl, struct round *r)
 {
     struct repl_outcome outcome = {0};
     int rc = r->store_op.rc;

@@ -48,19 +48,19 @@ static uint64_t absolute(int64_t us)
 }
 
 void repli_clock_record_sample(const struct repl *repl, struct repli_clock *clock,
-                               uint64_t asked_ns, const struct base_message *reply)
+                               uint64_t requested_ns, const struct base_message *reply)
 {
     uint64_t now_ns = repli_now(repl);
-    int64_t asked_us = (int64_t)(asked_ns / 1000), now_us = (int64_t)(now_ns / 1000);
+    int64_t requested_us = (int64_t)(requested_ns / 1000), now_us = (int64_t)(now_ns / 1000);
     if (reply->received_us <= 0 || reply->sent_us < reply->received_us ||
         reply->sent_us > TIME_US_MAX || reply->sent_us - reply->received_us > HELD_US_MAX)
         return;
-    int64_t trip_us = now_us - asked_us - (reply->sent_us - reply->received_us);
+    int64_t trip_us = now_us - requested_us - (reply->sent_us - reply->received_us);
     if (trip_us < 0) /* the peer's clock was stepped during the request */
         return;
     uint64_t age_us = (now_ns - clock->at_ns) / 1000;
-    const int64_t wall_us = ((reply->received_us - asked_us) + (reply->sent_us - now_us)) / 2;
-    clock->checked_ns = asked_ns;
+    const int64_t wall_us = ((reply->received_us - requested_us) + (reply->sent_us - now_us)) / 2;
+    clock->checked_ns = requested_ns;
     /* A slower reply replaces the sample only if it proves that the clock was stepped. */
     if (clock->known && (uint64_t)trip_us > clock->trip_us + age_us / AGE_PER_TRIP &&
         !base_times_disagree(wall_us, clock->wall_us, (uint64_t)trip_us))
@@ -70,7 +70,7 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock *cloc
         .at_ns = now_ns,
         .trip_us = (uint64_t)trip_us,
         .wall_us = wall_us,
-        .checked_ns = asked_ns,
+        .checked_ns = requested_ns,
         .told_ns = clock->told_ns,
     };
 }
@@ -78,7 +78,7 @@ void repli_clock_record_sample(const struct repl *repl, struct repli_clock *cloc
 /* Logs a warning at most once an hour while the clock is skewed, and a notice when it is correct
  * again. */
 
-static void log_skew(struct repl *repl, struct repli_clock *clock, struct base_slice who,
+static void log_skew(struct repl *repl, struct repli_clock *clock, struct base_slice peer_name,
                      int64_t ahead_us)
 {
     uint64_t off_us = absolute(ahead_us), warn_us = repl->config.clock_warn_ns / 1000,
@@ -91,11 +91,11 @@ static void log_skew(struct repl *repl, struct repli_clock *clock, struct base_s
             repl->ports.log, BASE_LOG_WARN,
             "clock skew: the clock of %.*s is %.3f s %s the cluster's; conflicting writes are "
             "resolved by timestamp, so check its time service (chronyc tracking, timedatectl)",
-            BASE_SLICE_ARG(who), (double)off_us / 1e6, ahead_us > 0 ? "ahead of" : "behind");
+            BASE_SLICE_ARG(peer_name), (double)off_us / 1e6, ahead_us > 0 ? "ahead of" : "behind");
     } else if (off_us < warn_us / 2 && clock->told_ns) {
         clock->told_ns = 0;
         base_logf(repl->ports.log, BASE_LOG_INFO,
-                  "clock skew: the clock of %.*s is synchronized again", BASE_SLICE_ARG(who));
+                  "clock skew: the clock of %.*s is synchronized again", BASE_SLICE_ARG(peer_name));
     }
 }
 
@@ -207,7 +207,7 @@ void repli_clocks_on_members(struct repl *repl)
     }
 }
 
-void repli_clocks_on_answer(struct repl *repl)
+void repli_clocks_on_response(struct repl *repl)
 {
     if (repl->disputed_ns || repl->reference_us == BASE_REFERENCE_UNCONFIRMED)
         update_reference(repl);
@@ -229,9 +229,9 @@ void repli_clocks_evaluate_skew(struct repl *repl)
     }
 }
 
-void repli_clocks_follow(struct repl *repl, uint64_t asked_ns, const struct base_message *reply)
+void repli_clocks_follow(struct repl *repl, uint64_t requested_ns, const struct base_message *reply)
 {
-    repli_clock_record_sample(repl, &repl->own_clock, asked_ns, reply);
+    repli_clock_record_sample(repl, &repl->own_clock, requested_ns, reply);
     if (!repl->own_clock.known)
         return;
     if (contradicts_reference(repl, repl->own_clock.wall_us))

@@ -152,7 +152,7 @@ static void echo_start(struct repl *repl, struct repli_gossip_peer *peer)
 static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool restarted)
 {
     struct repli_gossip *gossip = repl->gossip;
-    if (peer->alive || peer->state.shutdown || peer->queued || peer == gossip->answering)
+    if (peer->alive || peer->state.shutdown || peer->queued || peer == gossip->ack_sender)
         return;
     uint64_t wait_limit_ns = (repl->config.gossip_interval_ns / 2) << peer->tries;
     bool old = repli_now(repl) - peer->call.sent_ns >= wait_limit_ns;
@@ -212,9 +212,9 @@ static void adopt_newer_own_state(struct repl *repl, const struct repli_gossip_s
               "continuing from the reported values (is a copy of this node's data directory in use "
               "elsewhere?)",
               state->generation, state->version, own->generation, own->version);
-    bool room = state->version < UINT32_MAX / 2; /* the version must never wrap */
-    own->generation = state->generation + !room;
-    own->version = room ? state->version : 0;
+    bool version_fits = state->version < UINT32_MAX / 2; /* the version must never wrap */
+    own->generation = state->generation + !version_fits;
+    own->version = version_fits ? state->version : 0;
     repli_gossip_own_changed(repl);
 }
 
@@ -276,10 +276,10 @@ static void catch_up(struct repl *repl)
 }
 
 /* Decodes the remaining entries of a message. Applies the states, and appends the requested ones to
- * `answer`, which may be NULL. Returns false if the message is malformed. */
+ * `response`, which may be NULL. Returns false if the message is malformed. */
 static bool take_entries(struct repl *repl, struct base_reader *in,
-                         struct repli_gossip_cursor *cursor, struct base_buf *answer,
-                         struct repli_gossip_cursor *answer_cursor)
+                         struct repli_gossip_cursor *cursor, struct base_buf *response,
+                         struct repli_gossip_cursor *response_cursor)
 {
     struct repli_gossip *gossip = repl->gossip;
     while (base_reader_left(in)) {
@@ -291,9 +291,10 @@ static bool take_entries(struct repl *repl, struct base_reader *in,
         size_t at = repli_gossip_find(gossip, entry.peer->host_id);
         if (!entry.wanted) {
             apply_state(repl, entry.peer, &entry);
-        } else if (answer && at >= answer_cursor->next &&
+        } else if (response && at >= response_cursor->next &&
                    repli_gossip_newer(repli_gossip_state_at(gossip, at), &entry.state)) {
-            if (repli_gossip_put_state(gossip, answer, answer_cursor, at, &entry.state) != BASE_OK)
+            if (repli_gossip_put_state(gossip, response, response_cursor, at, &entry.state) !=
+                BASE_OK)
                 return true; /* out of memory; a later round sends it */
         }
     }
@@ -332,7 +333,7 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
 {
     struct repli_gossip *gossip = repl->gossip;
     struct base_reader in = base_reader(reply->body);
-    struct repli_gossip_cursor cursor, answer_cursor;
+    struct repli_gossip_cursor cursor, response_cursor;
     bool fits;
     if (!repli_gossip_get_head(gossip, &in, &cursor, &fits))
         return;
@@ -345,12 +346,12 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
     if (cursor.form == REPLI_GOSSIP_BY_INDEX)
         peer->by_id = false;
     base_buf_reset(&gossip->body);
-    if (repli_gossip_put_head(gossip, &gossip->body, cursor.form, &answer_cursor) != BASE_OK)
+    if (repli_gossip_put_head(gossip, &gossip->body, cursor.form, &response_cursor) != BASE_OK)
         return;
     size_t head_len = gossip->body.len;
-    gossip->answering = peer;
-    bool readable = !fits || take_entries(repl, &in, &cursor, &gossip->body, &answer_cursor);
-    gossip->answering = NULL;
+    gossip->ack_sender = peer;
+    bool readable = !fits || take_entries(repl, &in, &cursor, &gossip->body, &response_cursor);
+    gossip->ack_sender = NULL;
     note_reply(repl, peer, reply->generation);
     if (!readable)
         base_logf(repl->ports.log, BASE_LOG_WARN, "gossip: received a malformed response");
@@ -363,11 +364,11 @@ static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
 
 /* Sends the local state to a live peer. A call in flight carries an older state, so in that case
  * call_done() sends it afterwards. */
-static void tell(struct repl *repl, struct repli_gossip_peer *peer)
+static void push_state(struct repl *repl, struct repli_gossip_peer *peer)
 {
     if (!peer->alive || repli_gossip_is_awaited(repl, peer))
         return;
-    peer->tell = false;
+    peer->push_state = false;
     syn_start(repl, peer);
 }
 
@@ -386,9 +387,9 @@ void repli_gossip_announce(struct repl *repl)
     if (gossip->count > REPLI_SMALL_CLUSTER_MAX)
         return;
     for (size_t i = 0; i < gossip->count; i++) {
-        gossip->peers[i]->tell = !gossip->peers[i]->self;
-        if (gossip->peers[i]->tell)
-            tell(repl, gossip->peers[i]);
+        gossip->peers[i]->push_state = !gossip->peers[i]->self;
+        if (gossip->peers[i]->push_state)
+            push_state(repl, gossip->peers[i]);
     }
 }
 
@@ -406,9 +407,9 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     else if (rc == BASE_OK)
         on_ack(repl, peer, reply);
     if (rc == BASE_OK)
-        repli_clocks_on_answer(repl);
-    if (peer->tell)
-        tell(repl, peer);
+        repli_clocks_on_response(repl);
+    if (peer->push_state)
+        push_state(repl, peer);
     echo_next(repl);
 }
 
@@ -416,25 +417,25 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
  * here, and a request for each one that is newer at the sender. */
 static int compare_digests(struct repl *repl, struct base_reader *in,
                            struct repli_gossip_cursor *cursor, struct base_buf *ack,
-                           struct repli_gossip_cursor *ack_cursor, bool *damaged)
+                           struct repli_gossip_cursor *ack_cursor, bool *malformed)
 {
     struct repli_gossip *gossip = repl->gossip;
     int rc = BASE_OK;
-    *damaged = false;
+    *malformed = false;
     while (rc == BASE_OK && base_reader_left(in)) {
-        struct repli_gossip_state theirs;
+        struct repli_gossip_state remote;
         size_t at;
-        *damaged = !repli_gossip_get_digest(gossip, in, cursor, &at, &theirs);
-        if (*damaged)
+        *malformed = !repli_gossip_get_digest(gossip, in, cursor, &at, &remote);
+        if (*malformed)
             return BASE_OK;
         if (at == gossip->count || at < ack_cursor->next)
             continue;
-        const struct repli_gossip_state *ours = repli_gossip_state_at(gossip, at);
+        const struct repli_gossip_state *local = repli_gossip_state_at(gossip, at);
         if (gossip->peers[at]->self)
-            adopt_newer_own_state(repl, &theirs);
-        if (repli_gossip_newer(ours, &theirs))
-            rc = repli_gossip_put_state(gossip, ack, ack_cursor, at, &theirs);
-        else if (repli_gossip_newer(&theirs, ours))
+            adopt_newer_own_state(repl, &remote);
+        if (repli_gossip_newer(local, &remote))
+            rc = repli_gossip_put_state(gossip, ack, ack_cursor, at, &remote);
+        else if (repli_gossip_newer(&remote, local))
             rc = repli_gossip_put_wanted(gossip, ack, ack_cursor, at);
     }
     return rc;
@@ -446,30 +447,30 @@ static void handle_syn(struct repl *repl, struct repl_inbound *in)
     struct base_reader reader = base_reader(in->message.body);
     struct repli_gossip_cursor cursor, ack_cursor;
     struct repli_gossip_entry entry;
-    bool fits, damaged = true;
+    bool fits, malformed = true;
     uint8_t has_self;
     int rc = BASE_OK;
     base_buf_reset(&gossip->body);
     if (!repli_gossip_get_head(gossip, &reader, &cursor, &fits))
         goto out;
-    damaged = false;
+    malformed = false;
     if (!fits) {
         rc = repli_gossip_put_head(gossip, &gossip->body, REPLI_GOSSIP_MISMATCH, &ack_cursor);
         goto out;
     }
     struct repli_gossip_cursor digests = cursor;
-    damaged = !base_get_u8(&reader, &has_self) || has_self > 1 ||
-              (has_self && !repli_gossip_get_entry(gossip, &reader, &cursor, &entry));
-    if (!damaged && has_self && entry.peer && !entry.wanted)
+    malformed = !base_get_u8(&reader, &has_self) || has_self > 1 ||
+                (has_self && !repli_gossip_get_entry(gossip, &reader, &cursor, &entry));
+    if (!malformed && has_self && entry.peer && !entry.wanted)
         apply_state(repl, entry.peer, &entry);
-    if (!damaged)
+    if (!malformed)
         rc = repli_gossip_put_head(gossip, &gossip->body,
                                    cursor.same_list ? REPLI_GOSSIP_BY_INDEX : REPLI_GOSSIP_BY_ID,
                                    &ack_cursor);
-    if (!damaged && rc == BASE_OK)
-        rc = compare_digests(repl, &reader, &digests, &gossip->body, &ack_cursor, &damaged);
+    if (!malformed && rc == BASE_OK)
+        rc = compare_digests(repl, &reader, &digests, &gossip->body, &ack_cursor, &malformed);
 out:
-    if (damaged)
+    if (malformed)
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
                             "gossip: malformed digests");
     else if (rc != BASE_OK)
@@ -701,7 +702,7 @@ static bool rebuild(struct repl *repl)
     }
     gossip->peers = peers;
     gossip->count = made;
-    gossip->heard_by_all = 0;
+    gossip->common_epoch = 0;
     for (size_t i = 0; i < count; i++)
         if (!is_member(gossip, before[i]))
             peer_free(repl, before[i]);
@@ -838,6 +839,6 @@ const struct repli_subsystem repli_gossip_subsystem = {
     .close = gossip_close,
     .handle = gossip_handle,
     .on_epoch = repli_gossip_on_epoch,
-    .heard_epoch = repli_gossip_heard_epoch,
+    .peer_epoch = repli_gossip_on_peer_epoch,
     .on_undelivered = gossip_on_undelivered,
 };

@@ -24,7 +24,7 @@ void repli_gossip_probe(struct repl *repl, struct base_uuid host_id);
 void repli_gossip_set_load(struct repl *repl, uint64_t bytes);
 void repli_gossip_set_native(struct repl *repl, const struct repl_native *native);
 /* Records that a message from this host carried `epoch`. */
-void repli_gossip_heard_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch);
+void repli_gossip_on_peer_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch);
 /* Starts decoding a LIVENESS reply, and sets *count to the number of entries to read with
  * repli_liveness_next(). Both functions return false if the body is malformed. */
 
@@ -33,17 +33,18 @@ BASE_MUST bool repli_liveness_next(struct base_reader *in, struct repli_liveness
 
 /* Clock skew (clock_skew.c). */
 
-/* Updates `clock` from the timestamps in a reply to a request that was sent at `asked_ns`. */
+/* Updates `clock` from the timestamps in a reply to a request that was sent at `requested_ns`. */
 void repli_clock_record_sample(const struct repl *repl, struct repli_clock *clock,
-                               uint64_t asked_ns, const struct base_message *reply);
+                               uint64_t requested_ns, const struct base_message *reply);
 /* Adopts the cluster time from a contact's reply, on a coordinator-only node. */
-void repli_clocks_follow(struct repl *repl, uint64_t asked_ns, const struct base_message *reply);
+void repli_clocks_follow(struct repl *repl, uint64_t requested_ns,
+                         const struct base_message *reply);
 /* Recomputes the cluster time and logs skewed clocks. Called once per gossip round. */
 void repli_clocks_evaluate_skew(struct repl *repl);
 /* Updates the reference of trusted time after the list of members has changed. */
 void repli_clocks_on_members(struct repl *repl);
 /* Updates a reference that is unconfirmed or disputed, after a member has responded. */
-void repli_clocks_on_answer(struct repl *repl);
+void repli_clocks_on_response(struct repl *repl);
 /* Returns UNAVAILABLE if the local clock is too far from the cluster time to coordinate writes. */
 BASE_MUST int repli_clocks_check_writable(const struct repl *repl, struct base_err *err);
 

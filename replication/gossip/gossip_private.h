@@ -24,7 +24,7 @@ struct repli_gossip_state {
 struct repli_gossip_peer {
     struct base_uuid host_id;
     struct repli_gossip_state state;
-    uint64_t heard_epoch; /* latest epoch in its messages, which may be ahead of `state` */
+    uint64_t reported_epoch; /* latest epoch in its messages, which may be ahead of `state` */
     struct repli_phi phi;
     struct repli_clock clock;
     /* The pending syn or ECHO, at most one. A reply to either proves that the peer is alive. */
@@ -43,7 +43,7 @@ struct repli_gossip_peer {
      * has been found unreachable. */
     bool is_introduced;
     bool by_id;      /* its member list differs from the local one */
-    bool tell;       /* send it the local state without waiting for a round */
+    bool push_state; /* send it the local state without waiting for a round */
     bool queued;     /* in the ECHO queue */
     uint8_t tries;   /* number of unanswered ECHOs */
     uint64_t syn_ns; /* when the last syn was sent */
@@ -68,9 +68,9 @@ struct repli_gossip {
     unsigned fast_rounds_left;
     size_t echo_count; /* ECHOs in flight */
     struct repli_gossip_peer *queue, **queue_end;
-    const struct repli_gossip_peer *answering; /* peer whose ack is being read; needs no ECHO */
+    const struct repli_gossip_peer *ack_sender; /* peer whose ack is being read; needs no ECHO */
     struct base_buf body;
-    uint64_t heard_by_all; /* an epoch that all peers are known to have reached */
+    uint64_t common_epoch; /* an epoch that all peers are known to have reached */
     /* The membership has changed, but `peers` could not be rebuilt for lack of memory. */
     bool stale;
 };

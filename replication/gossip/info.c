@@ -32,7 +32,7 @@ bool repl_is_seen_by_peers(struct repl *repl)
 
 static uint64_t known_epoch(const struct repli_gossip_peer *peer)
 {
-    return peer->heard_epoch > peer->state.epoch ? peer->heard_epoch : peer->state.epoch;
+    return peer->reported_epoch > peer->state.epoch ? peer->reported_epoch : peer->state.epoch;
 }
 
 bool repli_gossip_allows_writes(struct repl *repl)
@@ -57,19 +57,19 @@ bool repli_gossip_allows_writes(struct repl *repl)
 
 /* Drivers wait until all members report the same schema version. Taking the epoch from ordinary
  * messages reaches that agreement sooner than gossip rounds would. */
-void repli_gossip_heard_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch)
+void repli_gossip_on_peer_epoch(struct repl *repl, struct base_uuid host_id, uint64_t epoch)
 {
     struct repli_gossip *gossip = repl->gossip;
-    if (!gossip || epoch <= gossip->heard_by_all)
+    if (!gossip || epoch <= gossip->common_epoch)
         return;
     size_t at = repli_gossip_find(gossip, host_id);
     if (at == gossip->count || known_epoch(gossip->peers[at]) >= epoch)
         return;
-    gossip->peers[at]->heard_epoch = epoch;
-    gossip->heard_by_all = epoch;
+    gossip->peers[at]->reported_epoch = epoch;
+    gossip->common_epoch = epoch;
     for (size_t i = 0; i < gossip->count; i++)
-        if (!gossip->peers[i]->self && known_epoch(gossip->peers[i]) < gossip->heard_by_all)
-            gossip->heard_by_all = known_epoch(gossip->peers[i]);
+        if (!gossip->peers[i]->self && known_epoch(gossip->peers[i]) < gossip->common_epoch)
+            gossip->common_epoch = known_epoch(gossip->peers[i]);
 }
 
 void repli_gossip_get(const struct repl *repl, struct base_uuid host_id, struct repl_peer_info *out)

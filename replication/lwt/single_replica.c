@@ -252,7 +252,7 @@ static int raise_mutation(struct repl_store_op *op, struct base_source *source,
                : rc;
 }
 
-static enum repl_answer submit_read(struct repl *repl, struct condition *c, enum stage stage)
+static enum repl_progress submit_read(struct repl *repl, struct condition *c, enum stage stage)
 {
     store_op_init(c, REPL_STORE_READ);
     c->stage = stage;
@@ -264,7 +264,7 @@ static enum repl_answer submit_read(struct repl *repl, struct condition *c, enum
     return repli_store_submit(repl, &c->store_op);
 }
 
-static enum repl_answer submit_write(struct repl *repl, struct condition *c)
+static enum repl_progress submit_write(struct repl *repl, struct condition *c)
 {
     uint64_t now = repli_now(repl);
     store_op_init(c, REPL_STORE_WRITE);
@@ -284,7 +284,7 @@ static void resume_after_wait(struct repl *repl, struct repli_wait *wait)
 
 /* Starts the request at the head of its queue. If the partition used Paxos until recently, first
  * waits for those decisions to reach this replica. */
-static enum repl_answer start_condition(struct repl *repl, struct condition *c)
+static enum repl_progress start_condition(struct repl *repl, struct condition *c)
 {
     const struct past_result *before = find_past_result(repl, c);
     if (before && !before->refused) {
@@ -308,7 +308,7 @@ static enum repl_answer start_condition(struct repl *repl, struct condition *c)
 }
 
 /* Continues after the reads, whose result is `rc`. */
-static enum repl_answer write_or_end(struct repl *repl, struct condition *c, int rc)
+static enum repl_progress write_or_end(struct repl *repl, struct condition *c, int rc)
 {
     if (rc == BASE_OK && c->epoch < repl->ring->fence)
         rc = base_err_set(&c->store_op.err, BASE_E_STALE,
@@ -323,7 +323,7 @@ static enum repl_answer write_or_end(struct repl *repl, struct condition *c, int
 
 /* Advances the request at the head of a queue by one stage. A completed request is removed from the
  * queue and freed. */
-static enum repl_answer step(struct repl *repl, struct condition *c)
+static enum repl_progress step(struct repl *repl, struct condition *c)
 {
     int rc = c->store_op.rc;
     switch (c->stage) {
@@ -651,11 +651,11 @@ static void client_timed_out(struct repl *repl, struct repli_timer *timer)
  * *needs_paxos because the write needs Paxos, or sets *rc and the write's outcome to an error. */
 static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bool *needs_paxos)
 {
-    struct base_reader reader = base_reader(write->what.mutations);
+    struct base_reader reader = base_reader(write->spec.mutations);
     struct base_mutation m;
     struct base_err *err = &write->outcome.err;
     struct repli_need need;
-    if (write->what.mutation_count != 1 || !base_mutation_decode(&reader, &m) ||
+    if (write->spec.mutation_count != 1 || !base_mutation_decode(&reader, &m) ||
         base_reader_left(&reader) > 0 || !base_mutation_check(&m)) {
         *rc = base_err_set(
             err, BASE_E_INVALID,
@@ -679,11 +679,11 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
     *needs_paxos = placement->rf_total > 1 || range->move || table->options.transactional;
     if (*needs_paxos)
         return -1;
-    *rc = base_conditions_check(write->what.condition, table, err);
+    *rc = base_conditions_check(write->spec.condition, table, err);
     if (*rc != BASE_OK)
         return -1;
     /* A hint cannot evaluate a condition, so ANY is treated as ONE. */
-    int level = write->what.consistency == BASE_CL_ANY ? BASE_CL_ONE : write->what.consistency;
+    int level = write->spec.consistency == BASE_CL_ANY ? BASE_CL_ONE : write->spec.consistency;
     *rc = repli_need_of(repl, placement, level, true, &need, err);
     if (*rc == BASE_OK)
         *rc = repli_check_alive(repl, &need, placement, range, true, &write->outcome);
@@ -701,14 +701,14 @@ static struct client *new_client(struct repl *repl, struct repl_write *write)
 {
     struct repli_lwt *lwt = repl->lwt;
     struct client *client =
-        malloc(sizeof *client + write->what.condition.len + write->what.mutations.len);
+        malloc(sizeof *client + write->spec.condition.len + write->spec.mutations.len);
     if (!client)
         return NULL;
     memset(client, 0, sizeof *client);
-    client->conditions_len = write->what.condition.len;
-    memcpy(client->bytes, write->what.condition.data, write->what.condition.len);
-    memcpy(client->bytes + write->what.condition.len, write->what.mutations.data,
-           write->what.mutations.len);
+    client->conditions_len = write->spec.condition.len;
+    memcpy(client->bytes, write->spec.condition.data, write->spec.condition.len);
+    memcpy(client->bytes + write->spec.condition.len, write->spec.mutations.data,
+           write->spec.mutations.len);
     client->repl = repl;
     client->write = write;
     client->started_ns = repli_now(repl);
@@ -727,7 +727,7 @@ static void start_local(struct repl *repl, struct client *client, uint64_t timeo
     struct verdict verdict = {.rc = BASE_E_NOMEM, .text = BASE_SLICE_LIT("out of memory")};
     struct condition *c = new_condition(
         repl, base_slice(client->bytes, client->conditions_len),
-        base_slice(client->bytes + client->conditions_len, client->write->what.mutations.len),
+        base_slice(client->bytes + client->conditions_len, client->write->spec.mutations.len),
         repli_now(repl) + timeout_ns);
     client->local = true;
     if (c) {
@@ -748,9 +748,9 @@ static int start_remote(struct repl *repl, struct client *client, int replica, u
 {
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
-    int rc = base_buf_put_bytes(&body, client->write->what.condition);
+    int rc = base_buf_put_bytes(&body, client->write->spec.condition);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&body, client->write->what.mutations);
+        rc = base_buf_put_slice(&body, client->write->spec.mutations);
     if (rc == BASE_OK) {
         client->call.done = client_call_done;
         repli_call_start(repl, &client->call, repli_member_peer(repl, (size_t)replica),
@@ -763,7 +763,7 @@ static int start_remote(struct repl *repl, struct client *client, int replica, u
 static void begin_client(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
 {
     struct base_err *err = &write->outcome.err;
-    size_t cost = write->what.condition.len + write->what.mutations.len + OP_COST;
+    size_t cost = write->spec.condition.len + write->spec.mutations.len + OP_COST;
     const uint64_t timeout_ns = deadline_ns - repli_now(repl);
     struct client *client = NULL;
     bool admitted = false, needs_paxos = false;

@@ -127,7 +127,7 @@ static void request_free(struct repli_acceptor_request *request)
 static void respond(struct repl *repl, struct repli_acceptor_request *request,
                     const struct repli_acceptor_response *with)
 {
-    request->answered(repl, request, with);
+    request->responded(repl, request, with);
     request_free(request);
 }
 
@@ -347,7 +347,7 @@ void repli_acceptor_process_queue(struct repl *repl)
 void repli_acceptor_submit(struct repl *repl, struct repli_acceptor_request *request)
 {
     struct repli_acceptor *a = acceptor_of(repl);
-    BASE_ASSERT(request->answered && !request->next);
+    BASE_ASSERT(request->responded && !request->next);
     BASE_ASSERT(request->kind != REPLI_ACCEPTOR_ACCEPT || request->value.len > 0);
     if (a->waiting >= WAITING_MAX) {
         refuse(repl, request, BASE_E_OVERLOADED, "too many proposals are queued on this node");
@@ -424,7 +424,7 @@ void repli_acceptor_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
     request->in = in;
-    request->answered = respond_to_peer;
+    request->responded = respond_to_peer;
     int rc = base_get_raw(&reader, 16, &cluster_id) && base_get_varint(&reader, &request->epoch) &&
                      repli_ballot_get(&reader, &request->ballot) &&
                      (!accepts || base_get_bytes(&reader, &value)) && !base_reader_left(&reader) &&

@@ -18,7 +18,7 @@
 
 /* Serving. */
 
-static void forget(struct repli_checkpoint *checkpoint)
+static void expiry(struct repli_checkpoint *checkpoint)
 {
     base_buf_fini(&checkpoint->bytes);
     base_buf_init(&checkpoint->bytes, REPL_CHECKPOINT_SIZE_MAX);
@@ -28,26 +28,26 @@ static void forget(struct repli_checkpoint *checkpoint)
 static void expiry_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    forget(BASE_CONTAINER(timer, struct repli_checkpoint, forget));
+    expiry(BASE_CONTAINER(timer, struct repli_checkpoint, expiry));
 }
 
 void repli_checkpoint_open(struct repli_checkpoint *checkpoint)
 {
     *checkpoint = (struct repli_checkpoint){0};
     base_buf_init(&checkpoint->bytes, REPL_CHECKPOINT_SIZE_MAX);
-    checkpoint->forget.fired = expiry_fired;
+    checkpoint->expiry.fired = expiry_fired;
 }
 
 void repli_checkpoint_close(struct repl *repl, struct repli_checkpoint *checkpoint)
 {
-    repli_timer_disarm(repl, &checkpoint->forget);
+    repli_timer_disarm(repl, &checkpoint->expiry);
     base_buf_fini(&checkpoint->bytes);
 }
 
 static int build_checkpoint(struct repl *repl, struct repli_checkpoint *checkpoint)
 {
     struct base_buf part;
-    forget(checkpoint);
+    expiry(checkpoint);
     base_buf_init(&part, REPL_CHECKPOINT_SIZE_MAX);
     int rc = base_schema_encode(repl->schema, &part);
     if (rc == BASE_OK)
@@ -59,7 +59,7 @@ static int build_checkpoint(struct repl *repl, struct repli_checkpoint *checkpoi
         rc = base_buf_put_bytes(&checkpoint->bytes, base_buf_view(&part));
     base_buf_fini(&part);
     if (rc != BASE_OK) {
-        forget(checkpoint);
+        expiry(checkpoint);
         return rc;
     }
     checkpoint->epoch = repl_epoch(repl);
@@ -94,7 +94,7 @@ int repli_checkpoint_put(struct repl *repl, struct repli_checkpoint *checkpoint,
         len = REPLI_PIECE_BYTES;
     if (len > bytes_max)
         len = bytes_max ? (size_t)bytes_max : 1;
-    repli_timer_arm_after(repl, &checkpoint->forget, EXPIRY_NS);
+    repli_timer_arm_after(repl, &checkpoint->expiry, EXPIRY_NS);
     rc = base_buf_put_varint(body, checkpoint->epoch);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(body, total);

@@ -745,9 +745,10 @@ static void coordinator_only_close(struct repl *repl)
     repl->coordinator_only = NULL;
 }
 
-static void coordinator_only_on_peer_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
+static void coordinator_only_on_peer_epoch(struct repl *repl, struct base_uuid peer_id,
+                                           uint64_t epoch)
 {
-    (void)who;
+    (void)peer_id;
     if (repli_is_coordinator_only(repl) && epoch > repl_epoch(repl))
         repli_coordinator_only_behind(repl, epoch);
 }
@@ -756,7 +757,7 @@ const struct repli_subsystem repli_coordinator_only_subsystem = {
     .open = coordinator_only_open,
     .start = coordinator_only_start,
     .close = coordinator_only_close,
-    .heard_epoch = coordinator_only_on_peer_epoch,
+    .peer_epoch = coordinator_only_on_peer_epoch,
     .on_request = refresh_liveness,
     .on_undelivered = coordinator_only_on_undelivered,
     .await_liveness = repli_coordinator_only_await_liveness,

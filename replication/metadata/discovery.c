@@ -131,14 +131,14 @@ int repli_seed_query(struct repl *repl, struct repli_call *call, struct base_sli
 
 /* Handles the card of another node that is in no cluster, and yields to it if required (invariant
  * 2). */
-static void yield_to_founder(struct repl *repl, struct base_uuid who,
+static void yield_to_founder(struct repl *repl, struct base_uuid peer_id,
                              const struct repli_seed_card *card)
 {
     struct repli_form *form = form_of(repl);
     if (!may_form(repl) || repl->join->phase != REPLI_JOIN_DISCOVERING)
         return;
     if (card->may_form && base_slice_equal(card->cluster_name, repl->config.cluster_name) &&
-        memcmp(who.b, repl->config.host_id.b, sizeof who.b) < 0 &&
+        memcmp(peer_id.b, repl->config.host_id.b, sizeof peer_id.b) < 0 &&
         ring_address_is_valid(card->address)) {
         form->yield_until_ns = UINT64_MAX;
         snprintf(form->founder_address, sizeof form->founder_address, "%.*s",
@@ -189,14 +189,14 @@ static void fetch_log(struct repl *repl)
 }
 
 static void on_follow_persisted(struct repl *repl, struct repli_acceptor_request *request,
-                                const struct repli_acceptor_response *answer)
+                                const struct repli_acceptor_response *response)
 {
     (void)request;
     form_of(repl)->following = false;
-    if (answer->rc == BASE_OK)
+    if (response->rc == BASE_OK)
         fetch_log(repl);
-    else if (answer->rc != BASE_E_CLOSED)
-        repli_join_refuse(repl, "cannot persist the cluster id: %s", answer->text);
+    else if (response->rc != BASE_E_CLOSED)
+        repli_join_refuse(repl, "cannot persist the cluster id: %s", response->text);
 }
 
 /* Persists the ID of the cluster in `card` and starts fetching its log (invariants 3 and 4). */
@@ -235,7 +235,7 @@ static void follow_cluster(struct repl *repl, const struct base_message *reply,
     if (!request)
         return; /* the next round retries */
     request->cluster_id = card->cluster_id;
-    request->answered = on_follow_persisted;
+    request->responded = on_follow_persisted;
     form->following = true;
     repli_acceptor_submit(repl, request);
 }
@@ -328,7 +328,8 @@ static void form_if_allowed(struct repl *repl)
         const struct repli_seed *seed = &form->seeds[i];
         if (seed->state == REPLI_SEED_REJECTS)
             return;
-        bool reports_empty = seed->state == REPLI_SEED_EMPTY && now - seed->heard_ns <= RECENT_NS;
+        bool reports_empty =
+            seed->state == REPLI_SEED_EMPTY && now - seed->responded_ns <= RECENT_NS;
         if (seed->state != REPLI_SEED_SELF && !reports_empty && !waited)
             return;
     }
@@ -361,7 +362,7 @@ static void on_seed_response(struct repl *repl, struct repli_call *call, int rc,
     note_rejection(repl, seed);
     if (rc != BASE_OK || !repli_seed_card_get(reply->body, &card) || !is_searching(repl))
         return;
-    seed->heard_ns = repli_now(repl);
+    seed->responded_ns = repli_now(repl);
     if (repli_is_self(repl, reply->sender)) {
         /* The slot of a resolved address may be reassigned, so it is never marked as this node. */
         seed->state =

@@ -98,12 +98,12 @@ void repli_join_refuse(struct repl *repl, const char *fmt, ...)
 }
 
 static void on_retirement_persisted(struct repl *repl, struct repli_acceptor_request *request,
-                                    const struct repli_acceptor_response *answer)
+                                    const struct repli_acceptor_response *response)
 {
     (void)request;
-    if (answer->rc != BASE_OK && answer->rc != BASE_E_CLOSED)
+    if (response->rc != BASE_OK && response->rc != BASE_E_CLOSED)
         base_logf(repl->ports.log, BASE_LOG_WARN,
-                  "cluster: cannot persist the removal of this node: %s", answer->text);
+                  "cluster: cannot persist the removal of this node: %s", response->text);
 }
 
 /* Permanently retires this data directory after the node has ceased to be a member, because its
@@ -112,7 +112,7 @@ static void retire_permanently(struct repl *repl)
 {
     struct repli_acceptor_request *request = repli_acceptor_request_new(REPLI_ACCEPTOR_END);
     if (request) { /* otherwise the node finds out again after a restart */
-        request->answered = on_retirement_persisted;
+        request->responded = on_retirement_persisted;
         repli_acceptor_submit(repl, request);
     }
     repli_metadata_stop(repl, BASE_LOG_INFO, "this node is no longer a member");
@@ -380,10 +380,10 @@ bool repli_join_owns_host_id(const struct repl *repl)
 /* Runs a step for a node that the ring lists as JOINING. */
 static void step_as_joining(struct repl *repl, const struct ring_member *self)
 {
-    repl->join->is_bootstrapping = !self->left_out;
+    repl->join->is_bootstrapping = !self->excluded;
     if (repl->join->phase != REPLI_JOIN_COPYING)
         repli_join_enter(repl, REPLI_JOIN_COPYING,
-                         self->left_out ? "cluster \"%.*s\" was repaired without this node while "
+                         self->excluded ? "cluster \"%.*s\" was repaired without this node while "
                                           "it was down: streaming its rows again"
                                         : "joining cluster \"%.*s\": streaming rows",
                          BASE_SLICE_ARG(repl->ring->cluster_name));
@@ -400,15 +400,15 @@ static void warn_of_loss(struct repl *repl, uint16_t other)
     for (size_t k = 0; k < repl->schema->keyspace_count; k++) {
         const struct base_keyspace *keyspace = &repl->schema->keyspaces[k];
         const struct ring_placement *placement = repl_placement(repl, keyspace);
-        size_t alone = 0;
+        size_t sole_replica_ranges = 0;
         for (size_t i = 0; placement && i < placement->range_count; i++)
-            alone += placement->ranges[i].read.count == 1 &&
-                     placement->ranges[i].read.members[0] == other;
-        if (alone)
+            sole_replica_ranges += placement->ranges[i].read.count == 1 &&
+                                   placement->ranges[i].read.members[0] == other;
+        if (sole_replica_ranges)
             base_logf(repl->ports.log, BASE_LOG_WARN,
                       "cluster: keyspace %.*s: the replaced member is the only replica of %zu of "
                       "%zu ranges; their rows are lost",
-                      BASE_SLICE_ARG(keyspace->name), alone, placement->range_count);
+                      BASE_SLICE_ARG(keyspace->name), sole_replica_ranges, placement->range_count);
     }
 }
 

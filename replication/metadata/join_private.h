@@ -50,7 +50,7 @@ enum repli_seed_state { REPLI_SEED_SILENT, REPLI_SEED_EMPTY, REPLI_SEED_SELF, RE
 struct repli_seed {
     struct repli_call call;
     enum repli_seed_state state;
-    uint64_t heard_ns; /* time of its last response */
+    uint64_t responded_ns; /* time of its last response */
 };
 /* The state of cluster discovery. */
 struct repli_form {

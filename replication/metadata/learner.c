@@ -612,14 +612,14 @@ static void fetch_entries(struct repl *repl)
     repli_timer_arm_after(repl, &l->wait, wait > WAIT_MAX_NS ? WAIT_MAX_NS : wait);
 }
 
-void repli_metadata_behind(struct repl *repl, struct base_uuid who, uint64_t epoch)
+void repli_metadata_behind(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
 {
     struct repli_learner *l = learner_of(repl);
-    int member = ring_member_find(repl->ring, who);
+    int member = ring_member_find(repl->ring, peer_id);
     if (repl->ring->member_count == 0)
         return; /* a node in no cluster fetches only through repli_learner_follow() */
     /* Also for a known target, because this peer may be the only one that has the entry. */
-    if (epoch >= l->target && member >= 0 && !repli_is_self(repl, who))
+    if (epoch >= l->target && member >= 0 && !repli_is_self(repl, peer_id))
         set_source(l, repli_member_peer(repl, (size_t)member));
     if (epoch > l->target) {
         l->target = epoch;

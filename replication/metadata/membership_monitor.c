@@ -24,7 +24,7 @@ static struct base_uuid find_dead_joining_node(const struct repl *repl)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         const struct ring_member *m = &repl->ring->members[i];
-        if (m->state == RING_MEMBER_JOINING && !m->left_out && !repl_is_alive(repl, m->host_id))
+        if (m->state == RING_MEMBER_JOINING && !m->excluded && !repl_is_alive(repl, m->host_id))
             return m->host_id;
     }
     return zero_id;
@@ -170,7 +170,7 @@ void repli_join_schedule_monitor(struct repl *repl)
     bool joins = false, soon = repli_timer_is_armed(timer) &&
                                timer->entry.due_ns <= repli_now(repl) + 2 * WATCH_NS;
     for (size_t i = 0; i < ring->member_count; i++)
-        joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].left_out;
+        joins |= ring->members[i].state == RING_MEMBER_JOINING && !ring->members[i].excluded;
     timer->fired = watch_fired;
     if (self < 0 || ring->members[self].state != RING_MEMBER_NORMAL ||
         (!joins && ring_voter_count(ring) == ring->member_count)) {

@@ -104,11 +104,11 @@ void repli_metadata_applied(struct repl *repl, struct base_slice entry, struct b
                             struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
-    bool alone = proposer_of(repl)->alone;
+    bool standalone = proposer_of(repl)->standalone;
     /* Detach the proposals first, because publishing may start new ones for the next entry. */
     struct repli_proposal *list = detach_proposals(repl);
     repli_publish(repl, schema, ring);
-    if (alone)
+    if (standalone)
         repli_proposer_announce(repl, epoch, entry);
     for (struct repli_proposal *next; list; list = next) {
         next = list->next;
@@ -489,18 +489,18 @@ static void slow_fired(struct repl *repl, struct repli_timer *timer)
     repli_timer_arm_after(repl, timer, SLOW_NS);
     if (repli_quorum_recovery_in_doubt(repl))
         repli_metadata_recover(repl);
-    struct base_uuid who = {0};
+    struct base_uuid peer_id = {0};
     uint64_t greatest = repl_epoch(repl);
     for (size_t i = 0; i < repl->ring->member_count; i++) {
         struct repl_peer_info info = {.host_id = repl->ring->members[i].host_id};
         repli_gossip_get(repl, info.host_id, &info);
         if (info.epoch > greatest && !repli_divergence_involves(repl, info.host_id)) {
             greatest = info.epoch;
-            who = info.host_id;
+            peer_id = info.host_id;
         }
     }
     if (greatest > repl_epoch(repl))
-        repli_metadata_behind(repl, who, greatest);
+        repli_metadata_behind(repl, peer_id, greatest);
 }
 
 void repli_metadata_resume_recovery(struct repl *repl)
@@ -560,11 +560,11 @@ static void metadata_close(struct repl *repl)
     repl->metadata = NULL;
 }
 
-static void metadata_on_peer_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
+static void metadata_on_peer_epoch(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
 {
     if (repli_is_coordinator_only(repl) || epoch <= repl_epoch(repl))
         return;
-    repli_metadata_behind(repl, who, epoch);
+    repli_metadata_behind(repl, peer_id, epoch);
     repli_freshness_update(repl);
 }
 
@@ -574,7 +574,7 @@ const struct repli_subsystem repli_metadata_subsystem = {
     .close = metadata_close,
     .handle = metadata_handle,
     .on_epoch = repli_freshness_update,
-    .heard_epoch = metadata_on_peer_epoch,
+    .peer_epoch = metadata_on_peer_epoch,
     .on_alive = repli_freshness_on_alive,
     .report_degraded = repli_freshness_report,
 };

@@ -58,7 +58,7 @@ struct repli_acceptor_response {
     struct repli_ballot accepted;
     struct base_slice value;
 };
-/* A heap-allocated request. repli_acceptor_submit() takes ownership, calls `answered` exactly once,
+/* A heap-allocated request. repli_acceptor_submit() takes ownership, calls `responded` exactly once,
  * possibly before it returns, and then frees the request. */
 struct repli_acceptor_request {
     enum repli_acceptor_kind kind;
@@ -69,8 +69,8 @@ struct repli_acceptor_request {
     struct base_uuid cluster_id;
     struct repl_inbound *in; /* the peer's message, or NULL for a local request */
     uint64_t tag;            /* for a local request: the proposer's `tag` */
-    void (*answered)(struct repl *repl, struct repli_acceptor_request *request,
-                     const struct repli_acceptor_response *answer);
+    void (*responded)(struct repl *repl, struct repli_acceptor_request *request,
+                      const struct repli_acceptor_response *response);
     struct repli_acceptor_request *next;
 };
 struct repli_acceptor_record {
@@ -136,7 +136,7 @@ void repli_applied_fini(struct repli_applied *applied);
 struct repli_checkpoint {
     uint64_t epoch, digest;
     struct base_buf bytes; /* empty if there is no checkpoint */
-    struct repli_timer forget;
+    struct repli_timer expiry;
 };
 void repli_checkpoint_open(struct repli_checkpoint *checkpoint);
 void repli_checkpoint_close(struct repl *repl, struct repli_checkpoint *checkpoint);
@@ -244,7 +244,7 @@ enum repli_metadata_round {
     REPLI_ROUND_WAIT,
     REPLI_ROUND_CHOSEN
 };
-enum repli_voter_state { REPLI_VOTER_ASKED, REPLI_VOTER_YES, REPLI_VOTER_NO, REPLI_VOTER_SILENT };
+enum repli_voter_state { REPLI_VOTER_PENDING, REPLI_VOTER_YES, REPLI_VOTER_NO, REPLI_VOTER_SILENT };
 struct repli_voter {
     struct repli_call call;
     struct base_uuid host_id;
@@ -262,10 +262,10 @@ struct repli_proposer {
     struct base_buf value;            /* this node's entry, or the value accepted at `best` */
     uint64_t greatest_round;          /* highest round seen so far */
     /* Decided by a local durable write, without Paxos. The entry is announced after that write. */
-    bool alone;
+    bool standalone;
     /* Rounds for this entry, and consecutive rounds in which no majority responded. */
     unsigned attempts, minority_rounds;
-    size_t answered;          /* voters that responded in the last completed round */
+    size_t responded;         /* voters that responded in the last completed round */
     char silent[512];         /* addresses of the other voters, for error messages */
     struct repli_timer timer; /* backoff before the next round */
 };

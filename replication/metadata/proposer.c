@@ -75,8 +75,8 @@ void repli_proposer_reset(struct repl *repl)
     p->round = REPLI_ROUND_NONE;
     p->tag++;
     p->attempts = p->minority_rounds = 0;
-    p->answered = p->voter_count = 0;
-    p->alone = false;
+    p->responded = p->voter_count = 0;
+    p->standalone = false;
     p->silent[0] = 0;
     base_buf_reset(&p->value);
 }
@@ -90,8 +90,8 @@ static void record_responses(struct repl *repl)
     struct repli_proposer *p = proposer_of(repl);
     size_t len = 0;
     enum repli_voter_state missing =
-        count(p, REPLI_VOTER_SILENT) ? REPLI_VOTER_SILENT : REPLI_VOTER_ASKED;
-    p->answered = count(p, REPLI_VOTER_YES) + count(p, REPLI_VOTER_NO);
+        count(p, REPLI_VOTER_SILENT) ? REPLI_VOTER_SILENT : REPLI_VOTER_PENDING;
+    p->responded = count(p, REPLI_VOTER_YES) + count(p, REPLI_VOTER_NO);
     p->silent[0] = 0;
     for (size_t i = 0; i < p->voter_count; i++) {
         int member = ring_member_find(repl->ring, p->voters[i].host_id);
@@ -121,13 +121,13 @@ static void retry_round(struct repl *repl)
     record_responses(repl);
     base_trace(repl->ports.log,
                "entry %llu: attempt %u did not reach a majority: %zu of %zu voters responded",
-               (unsigned long long)repl_epoch(repl) + 1, (unsigned)p->attempts, p->answered,
+               (unsigned long long)repl_epoch(repl) + 1, (unsigned)p->attempts, p->responded,
                p->voter_count);
     cancel_calls(repl);
     p->round = REPLI_ROUND_WAIT;
     p->tag++;
-    p->minority_rounds = p->answered < majority ? p->minority_rounds + 1 : 0;
-    repl->stats.metadata_conflicts += p->answered >= majority;
+    p->minority_rounds = p->responded < majority ? p->minority_rounds + 1 : 0;
+    repl->stats.metadata_conflicts += p->responded >= majority;
     if (p->minority_rounds >= MINORITY_ROUNDS_MAX && !p->first->accept_sent &&
         repli_now(repl) - p->first->began_ns >= MINORITY_MIN_NS && voters_alive(repl) < majority) {
         repli_proposal_give_up(repl, p->first);
@@ -147,14 +147,14 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
     if (is_first && p->attempts == 1 && p->voter_count)
         record_responses(repl);
     outcome->required = (unsigned)majority;
-    outcome->received = outcome->alive = is_first ? (unsigned)p->answered : 0;
+    outcome->received = outcome->alive = is_first ? (unsigned)p->responded : 0;
     if (proposal->accept_sent)
         outcome->rc = base_err_set(
             &outcome->err, BASE_E_UNKNOWN,
             "the change was proposed to the voters of the metadata log, but a majority (%zu of "
             "%zu) did not confirm it in time; it may still take effect",
             majority, voters);
-    else if (!is_first || p->answered >= majority)
+    else if (!is_first || p->responded >= majority)
         outcome->rc = base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
                                    "timed out because of concurrent changes to the metadata log; "
                                    "nothing was changed, try again");
@@ -235,7 +235,7 @@ static void on_voter_response(struct repl *repl, struct repli_call *call, int rc
 
 /* Handles the response of the local acceptor. */
 static void on_local_response(struct repl *repl, struct repli_acceptor_request *request,
-                              const struct repli_acceptor_response *answer)
+                              const struct repli_acceptor_response *response)
 {
     struct repli_proposer *p = proposer_of(repl);
     if (request->tag != p->tag)
@@ -244,15 +244,16 @@ static void on_local_response(struct repl *repl, struct repli_acceptor_request *
     for (size_t i = 0; i < p->voter_count; i++)
         if (repli_is_self(repl, p->voters[i].host_id))
             voter = &p->voters[i];
-    BASE_ASSERT(voter && voter->state == REPLI_VOTER_ASKED);
-    if (answer->rc != BASE_OK) {
-        if (answer->rc == BASE_E_BUSY && answer->promised.round > p->greatest_round)
-            p->greatest_round = answer->promised.round;
-        voter->state = answer->rc == BASE_E_BUSY || answer->rc == BASE_E_STALE ? REPLI_VOTER_NO
-                                                                               : REPLI_VOTER_SILENT;
+    BASE_ASSERT(voter && voter->state == REPLI_VOTER_PENDING);
+    if (response->rc != BASE_OK) {
+        if (response->rc == BASE_E_BUSY && response->promised.round > p->greatest_round)
+            p->greatest_round = response->promised.round;
+        voter->state = response->rc == BASE_E_BUSY || response->rc == BASE_E_STALE
+                           ? REPLI_VOTER_NO
+                           : REPLI_VOTER_SILENT;
     } else if (p->round == REPLI_ROUND_PREPARE) {
-        voter->state = take_promise(p, &answer->accepted, answer->value) ? REPLI_VOTER_YES
-                                                                         : REPLI_VOTER_SILENT;
+        voter->state = take_promise(p, &response->accepted, response->value) ? REPLI_VOTER_YES
+                                                                             : REPLI_VOTER_SILENT;
     } else {
         voter->state = REPLI_VOTER_YES;
     }
@@ -281,7 +282,7 @@ static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
     request->epoch = repl_epoch(repl) + 1;
     request->ballot = p->ballot;
     request->tag = p->tag;
-    request->answered = on_local_response;
+    request->responded = on_local_response;
     repli_acceptor_submit(repl, request);
 }
 
@@ -319,7 +320,7 @@ static void send_phase(struct repl *repl)
         struct repli_voter *voter = &p->voters[i];
         int member = ring_member_find(repl->ring, voter->host_id);
         BASE_ASSERT(member >= 0);
-        voter->state = REPLI_VOTER_ASKED;
+        voter->state = REPLI_VOTER_PENDING;
         if (repli_is_self(repl, voter->host_id)) {
             self = voter;
             continue;
@@ -375,7 +376,7 @@ static void count_votes(struct repl *repl)
     size_t majority = quorum_size(p), yes = count(p, REPLI_VOTER_YES);
     if (yes >= majority)
         advance_phase(repl);
-    else if (yes + count(p, REPLI_VOTER_ASKED) < majority)
+    else if (yes + count(p, REPLI_VOTER_PENDING) < majority)
         retry_round(repl);
 }
 
@@ -413,7 +414,7 @@ static void begin_round(struct repl *repl)
     repl->stats.metadata_proposals++;
     if (p->first->entry.len && is_sole_decider(repl)) {
         p->round = REPLI_ROUND_CHOSEN;
-        p->alone = true;
+        p->standalone = true;
         p->first->accept_sent = true;
         repli_metadata_learn(repl, p->first->epoch, 0, base_buf_view(&p->first->entry));
         return;

@@ -48,7 +48,7 @@ struct repli_paxos_request {
     struct repli_paxos_request *next;
     struct repli_instance *instance; /* stays allocated during the request */
     struct repl_inbound *in;         /* a peer's request; a local one uses `done` */
-    void (*done)(struct repl *repl, void *ctx, int rc, struct base_slice answer);
+    void (*done)(struct repl *repl, void *ctx, int rc, struct base_slice response);
     void *ctx;
     struct repli_paxos_request **owner; /* the local caller's handle, cleared at the end */
     struct base_shared *shared;
@@ -96,8 +96,8 @@ static void request_free(struct repl *repl, struct repli_paxos_request *request)
         repli_instance_free_if_idle(repl, i);
 }
 
-static void answer(struct repl *repl, struct repli_paxos_request *request, int rc,
-                   struct base_slice body, const char *text)
+static void response(struct repl *repl, struct repli_paxos_request *request, int rc,
+                     struct base_slice body, const char *text)
 {
     if (request->in && repli_is_expired(repl, request->in)) {
         repl->stats.messages_expired++;
@@ -124,7 +124,7 @@ static void send_promise(struct repl *repl, struct repli_paxos_request *request)
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
     int rc = repli_promise_put(&body, &request->promise);
-    answer(repl, request, rc, base_buf_view(&body), base_err_words(rc));
+    response(repl, request, rc, base_buf_view(&body), base_err_words(rc));
     base_buf_fini(&body);
 }
 
@@ -196,8 +196,8 @@ static bool deletes_many(const struct base_mutation *m)
     return m->range_count || !base_deletion_is_none(m->deletion);
 }
 
-static enum repl_answer submit(struct repl *repl, struct repli_paxos_request *request,
-                               enum repl_store_kind kind)
+static enum repl_progress submit(struct repl *repl, struct repli_paxos_request *request,
+                                 enum repl_store_kind kind)
 {
     memset(&request->store_op, 0, offsetof(struct repl_store_op, err));
     base_err_clear(&request->store_op.err);
@@ -291,7 +291,7 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         err = request->store_op.err;
     }
     if (rc != BASE_OK) {
-        answer(repl, request, rc, (struct base_slice){0}, err.text);
+        response(repl, request, rc, (struct base_slice){0}, err.text);
         return;
     }
     request->promise.page = base_buf_view(&request->page);
@@ -301,15 +301,16 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
     send_promise(repl, request);
 }
 
-/* Grants the promise and responds with the rows. If `looks` is set, responds with the rows only. */
-static void respond_with_rows(struct repl *repl, struct repli_paxos_request *request, bool looks)
+/* Grants the promise and responds with the rows. If `read_only` is set, responds with the rows only. */
+static void respond_with_rows(struct repl *repl, struct repli_paxos_request *request,
+                              bool read_only)
 {
     struct repli_instance *i = request->instance;
     int rc = BASE_OK;
     request->wanted_left = base_reader(request->wanted);
-    if (looks) {
+    if (read_only) {
         request->promise = (struct repli_promise){
-            .looked = true, .ballot = i->promised, .newest_us = BASE_TS_NONE};
+            .rows_only = true, .ballot = i->promised, .newest_us = BASE_TS_NONE};
     } else {
         i->promised = request->ballot;
         i->lease_ns = repli_now(repl) + REPLI_PAXOS_LEASE_NS;
@@ -328,7 +329,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     if (rc == BASE_OK)
         continue_prepare(repl, request);
     else
-        answer(repl, request, rc, (struct base_slice){0}, "out of memory");
+        response(repl, request, rc, (struct base_slice){0}, "out of memory");
 }
 
 static bool is_given_up(const struct repli_instance *i, uint64_t ballot)
@@ -345,7 +346,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
         i->lease_ns = 0;
         return;
     }
-    struct repli_paxos_request **at = &i->asks;
+    struct repli_paxos_request **at = &i->waiting_prepares;
     while (*at && (*at)->ballot != ballot)
         at = &(*at)->next;
     struct repli_paxos_request *request = *at;
@@ -370,22 +371,22 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request);
 
 static void reserved(struct repl *repl, struct reserving *r)
 {
-    struct repli_paxos *part = repl->paxos;
-    struct repli_paxos_request *asks = part->unreserved;
+    struct repli_paxos *subsystem = repl->paxos;
+    struct repli_paxos_request *waiting_prepares = subsystem->unreserved;
     const int rc = r->store_op.rc;
-    part->reserving = false;
-    part->unreserved = NULL;
-    part->unreserved_end = &part->unreserved;
-    if (rc == BASE_OK && r->upto > part->reserved)
-        part->reserved = r->upto;
-    for (struct repli_paxos_request *next; asks; asks = next) {
-        next = asks->next;
-        asks->next = NULL;
+    subsystem->reserving = false;
+    subsystem->unreserved = NULL;
+    subsystem->unreserved_end = &subsystem->unreserved;
+    if (rc == BASE_OK && r->upto > subsystem->reserved)
+        subsystem->reserved = r->upto;
+    for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
+        next = waiting_prepares->next;
+        waiting_prepares->next = NULL;
         if (rc == BASE_OK && !repl->closing) {
-            try_promise(repl, asks);
+            try_promise(repl, waiting_prepares);
         } else {
-            answer(repl, asks, rc == BASE_OK ? BASE_E_CLOSED : rc, (struct base_slice){0},
-                   r->store_op.err.text);
+            response(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc,
+                     (struct base_slice){0}, r->store_op.err.text);
         }
     }
     base_buf_fini(&r->group);
@@ -400,8 +401,8 @@ static void reserve_done(struct repl_store_op *op)
 
 static void reserve(struct repl *repl, uint64_t ballot)
 {
-    struct repli_paxos *part = repl->paxos;
-    if (part->reserving)
+    struct repli_paxos *subsystem = repl->paxos;
+    if (subsystem->reserving)
         return;
     struct reserving *r = calloc(1, sizeof *r);
     if (!r)
@@ -418,7 +419,7 @@ static void reserve(struct repl *repl, uint64_t ballot)
     r->store_op.mutation_count = 1;
     r->store_op.durability = REPL_DURABLE_SYNCED;
     r->store_op.timeout_ns = repl->config.write_timeout_ns;
-    part->reserving = true;
+    subsystem->reserving = true;
     if (r->store_op.rc != BASE_OK || repli_store_submit(repl, &r->store_op) == REPL_DONE)
         reserved(repl, r);
 }
@@ -433,7 +434,7 @@ static bool lacks_write(const struct repli_instance *i)
 /* Returns whether PREPAREs must wait until the accepted value is written or its recovery starts. */
 static bool is_undecided(const struct repl *repl, const struct repli_instance *i)
 {
-    return lacks_write(i) && !i->settling && i->settle_ns > repli_now(repl);
+    return lacks_write(i) && !i->recovering && i->recover_ns > repli_now(repl);
 }
 
 /* Returns whether this PREPARE must wait for an undecided value. A deep one does not, unless the
@@ -452,12 +453,13 @@ static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_
 static bool is_lease_taken(const struct repl *repl, const struct repli_instance *i,
                            const struct repli_paxos_request *request)
 {
-    return i->lease_ns > repli_now(repl) || (i->asks && i->asks->ballot < request->ballot);
+    return i->lease_ns > repli_now(repl) ||
+           (i->waiting_prepares && i->waiting_prepares->ballot < request->ballot);
 }
 
 static void wait_for_lease(struct repli_instance *i, struct repli_paxos_request *request)
 {
-    struct repli_paxos_request **at = &i->asks;
+    struct repli_paxos_request **at = &i->waiting_prepares;
     while (*at && (*at)->ballot < request->ballot)
         at = &(*at)->next;
     request->next = *at;
@@ -466,15 +468,16 @@ static void wait_for_lease(struct repli_instance *i, struct repli_paxos_request 
 
 static void try_promise(struct repl *repl, struct repli_paxos_request *request)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     struct repli_instance *i = request->instance;
-    const uint64_t promised_ballot = i->promised > part->floor ? i->promised : part->floor;
+    const uint64_t promised_ballot =
+        i->promised > subsystem->floor ? i->promised : subsystem->floor;
     if (!(request->in ? !repli_is_expired(repl, request->in) : request->done != NULL)) {
-        answer(repl, request, BASE_E_TIMEOUT, (struct base_slice){0},
-               "");                                  /* expired or cancelled */
+        response(repl, request, BASE_E_TIMEOUT, (struct base_slice){0},
+                 "");                                /* expired or cancelled */
     } else if (request->epoch < repl->ring->fence) { /* owners changed meanwhile */
-        answer(repl, request, BASE_E_STALE, (struct base_slice){0},
-               "range ownership changed after the request was planned");
+        response(repl, request, BASE_E_STALE, (struct base_slice){0},
+                 "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot || is_given_up(i, request->ballot)) {
         reject_ballot(repl, request, promised_ballot);
     } else if (is_blocked_by_undecided(repl, i, request) ||
@@ -484,9 +487,9 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
         repli_instance_arm(repl, i);
     } else if (!request->deep && is_lease_taken(repl, i, request) && request->wanted.len) {
         respond_with_rows(repl, request, true);
-    } else if (request->ballot > part->reserved) {
-        *part->unreserved_end = request;
-        part->unreserved_end = &request->next;
+    } else if (request->ballot > subsystem->reserved) {
+        *subsystem->unreserved_end = request;
+        subsystem->unreserved_end = &request->next;
         reserve(repl, request->ballot);
     } else {
         respond_with_rows(repl, request, false);
@@ -498,9 +501,10 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
 /* After a write, most waiting proposers find that their conditions fail, and need no promise. */
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i, bool changed)
 {
-    struct repli_paxos_request **at = &i->asks;
+    struct repli_paxos_request **at = &i->waiting_prepares;
     size_t left = 0; /* bounds the loop, since a request may be requeued */
-    for (const struct repli_paxos_request *request = i->asks; request; request = request->next)
+    for (const struct repli_paxos_request *request = i->waiting_prepares; request;
+         request = request->next)
         left++;
     i->busy++; /* keeps the instance allocated */
     while (*at && left > 0 && i->lease_ns <= repli_now(repl)) {
@@ -513,11 +517,12 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
         request->next = NULL;
         left--;
         try_promise(repl, request);
-        at = &i->asks;
+        at = &i->waiting_prepares;
     }
-    struct repli_paxos_request *others = changed && !is_undecided(repl, i) ? i->asks : NULL;
+    struct repli_paxos_request *others =
+        changed && !is_undecided(repl, i) ? i->waiting_prepares : NULL;
     if (others)
-        i->asks = NULL;
+        i->waiting_prepares = NULL;
     for (struct repli_paxos_request *next; others; others = next) {
         next = others->next;
         others->next = NULL;
@@ -531,12 +536,12 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
 
 void repli_instance_reject_waiters(struct repl *repl, struct repli_instance *i)
 {
-    struct repli_paxos_request *asks = i->asks;
-    i->asks = NULL;
-    for (struct repli_paxos_request *next; asks; asks = next) {
-        next = asks->next;
-        asks->next = NULL;
-        reject_ballot(repl, asks, i->promised);
+    struct repli_paxos_request *waiting_prepares = i->waiting_prepares;
+    i->waiting_prepares = NULL;
+    for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
+        next = waiting_prepares->next;
+        waiting_prepares->next = NULL;
+        reject_ballot(repl, waiting_prepares, i->promised);
     }
     for (struct repli_wait *read = i->reads; read; read = read->next)
         read->is_late = true;
@@ -546,15 +551,15 @@ void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_instance *i = BASE_CONTAINER(timer, struct repli_instance, timer);
     i->busy++;
-    if (i->accepted && i->settle_ns <= repli_now(repl) && !repli_instance_is_ours(repl, i)) {
-        repli_instance_schedule_recovery(repl, i, 2 * i->settle_after_ns);
+    if (i->accepted && i->recover_ns <= repli_now(repl) && !repli_instance_is_ours(repl, i)) {
+        repli_instance_schedule_recovery(repl, i, 2 * i->recover_after_ns);
         repli_instance_drop_value(repl, i);
-    } else if (i->accepted && !i->settling && i->settle_ns <= repli_now(repl)) {
-        repli_instance_schedule_recovery(repl, i, 2 * i->settle_after_ns);
-        i->settling = true;
+    } else if (i->accepted && !i->recovering && i->recover_ns <= repli_now(repl)) {
+        repli_instance_schedule_recovery(repl, i, 2 * i->recover_after_ns);
+        i->recovering = true;
         i->lease_ns = 0;
         if (!repli_paxos_recover_partition(repl, &i->table_id, repli_instance_pkey(i)))
-            i->settling = false;
+            i->recovering = false;
     }
     i->busy--;
     repli_instance_grant_next_lease(repl, i, false);
@@ -566,7 +571,7 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
     struct repli_instance *i = repli_instance_find(repl, table_id, pkey);
     if (!i)
         return;
-    i->settling = false;
+    i->recovering = false;
     repli_instance_grant_next_lease(repl, i, false);
 }
 
@@ -603,8 +608,8 @@ static void accept(struct repl *repl, struct repli_paxos_request *request)
 static void continue_request(struct repl *repl, struct repli_paxos_request *request)
 {
     if (request->store_op.rc != BASE_OK) {
-        answer(repl, request, request->store_op.rc, (struct base_slice){0},
-               request->store_op.err.text);
+        response(repl, request, request->store_op.rc, (struct base_slice){0},
+                 request->store_op.err.text);
     } else if (request->accept) {
         request->promise = (struct repli_promise){.agreed = true, .newest_us = BASE_TS_NONE};
         send_promise(repl, request);
@@ -735,7 +740,7 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
         rc =
             base_err_set(&err, BASE_E_BUSY, "this node has lost Paxos state and does not vote yet");
     if (rc != BASE_OK)
-        answer(repl, request, rc, (struct base_slice){0}, err.text);
+        response(repl, request, rc, (struct base_slice){0}, err.text);
     else if (request->accept)
         accept(repl, request);
     else
@@ -772,7 +777,7 @@ void repli_paxos_handle(struct repl *repl, struct repl_inbound *in)
 void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct base_slice body,
                               struct base_shared *shared, uint64_t timeout_ns,
                               void (*done)(struct repl *repl, void *ctx, int rc,
-                                           struct base_slice answer),
+                                           struct base_slice response),
                               void *ctx, struct repli_paxos_request **out)
 {
     struct repli_paxos_request *request = request_new(repl, verb == REPL_VERB_PAXOS_ACCEPT);
@@ -834,20 +839,20 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
 
 void repli_paxos_free_instances(struct repl *repl)
 {
-    struct repli_paxos *part = repl->paxos;
-    for (struct base_hash_entry *at = base_hash_next(&part->instances, NULL); at;) {
+    struct repli_paxos *subsystem = repl->paxos;
+    for (struct base_hash_entry *at = base_hash_next(&subsystem->instances, NULL); at;) {
         struct repli_instance *i = BASE_CONTAINER(at, struct repli_instance, by_key);
-        while (i->asks) {
-            struct repli_paxos_request *request = i->asks;
-            i->asks = request->next;
+        while (i->waiting_prepares) {
+            struct repli_paxos_request *request = i->waiting_prepares;
+            i->waiting_prepares = request->next;
             if (request->in)
                 repli_drop(repl, request->in);
             request_free(repl, request);
         }
         BASE_ASSERT(!i->busy);
         repli_instance_wake(repl, i); /* may free other instances, so `at` advances afterwards */
-        at = base_hash_next(&part->instances, at);
+        at = base_hash_next(&subsystem->instances, at);
         repli_instance_free(repl, i);
     }
-    base_hash_fini(&part->instances);
+    base_hash_fini(&subsystem->instances);
 }

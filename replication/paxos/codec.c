@@ -7,7 +7,7 @@ enum {
     AGREED = 0x01,
     ACCEPTED = 0x02,
     WRITTEN = 0x04,
-    LOOKED = 0x08,
+    ROWS_ONLY = 0x08,
     PAGES = 0x10,
     SUMMARY = 0x20,
     PARTIAL = 0x40
@@ -23,13 +23,13 @@ int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
 {
     int rc =
         base_buf_put_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
-                                       (p->written ? WRITTEN : 0) | (p->looked ? LOOKED : 0) |
+                                       (p->written ? WRITTEN : 0) | (p->rows_only ? ROWS_ONLY : 0) |
                                        (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0) |
                                        (p->is_partial ? PARTIAL : 0)));
     if (rc == BASE_OK && !p->agreed)
         rc = base_buf_put_le64(out, p->ballot);
     if (rc == BASE_OK && !p->agreed)
-        return p->looked ? put_rows(out, p) : rc;
+        return p->rows_only ? put_rows(out, p) : rc;
     if (rc == BASE_OK)
         rc = base_buf_put_le64(out, p->done);
     if (rc == BASE_OK)
@@ -56,25 +56,25 @@ static bool check_rows(const struct repli_promise *p)
     return true;
 }
 
-bool repli_promise_get(struct base_slice answer, struct repli_promise *out)
+bool repli_promise_get(struct base_slice response, struct repli_promise *out)
 {
-    struct base_reader in = base_reader(answer);
+    struct base_reader in = base_reader(response);
     struct repli_value value;
     uint64_t newest = 0;
     uint8_t flags;
     *out = (struct repli_promise){0};
     if (!base_get_u8(&in, &flags) ||
-        (flags & ~(AGREED | ACCEPTED | WRITTEN | LOOKED | PAGES | SUMMARY | PARTIAL)))
+        (flags & ~(AGREED | ACCEPTED | WRITTEN | ROWS_ONLY | PAGES | SUMMARY | PARTIAL)))
         return false;
     out->agreed = flags & AGREED;
-    out->looked = !out->agreed && (flags & LOOKED);
+    out->rows_only = !out->agreed && (flags & ROWS_ONLY);
     out->has_pages = flags & PAGES;
     if (!out->agreed) {
         bool read =
-            base_get_u64le(&in, &out->ballot) && (!out->looked || base_get_u64le(&in, &newest));
+            base_get_u64le(&in, &out->ballot) && (!out->rows_only || base_get_u64le(&in, &newest));
         out->newest_us = (int64_t)newest;
         out->page = base_slice(in.p, base_reader_left(&in));
-        return read && (out->looked ? check_rows(out) : !out->page.len);
+        return read && (out->rows_only ? check_rows(out) : !out->page.len);
     }
     if (!base_get_u64le(&in, &out->done) || !base_get_u64le(&in, &newest))
         return false;

@@ -48,11 +48,11 @@ void repli_paxos_write(struct repl *repl, uint64_t ballot, struct base_shared *b
     c->ballot = ballot;
     c->host_count = host_count;
     memcpy(c->hosts, hosts, host_count * sizeof c->hosts[0]);
-    c->write.what =
+    c->write.spec =
         (struct base_write){.mutations = mutation,
                             .mutation_count = 1,
                             .bytes = bytes,
                             .consistency = local ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM};
     c->write.done = chosen_written;
-    repli_write_settle(repl, &c->write);
+    repli_write_deliver_or_hint(repl, &c->write);
 }

@@ -59,12 +59,12 @@ static void send_page(struct repl_store_op *op)
 /* Returns whether a round in (after, upto] that began under earlier owners may lack its record. */
 static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t upto)
 {
-    const struct repli_paxos *part = repl->paxos;
-    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+    const struct repli_paxos *subsystem = repl->paxos;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
         if (repli_instance_is_older(repl, i) && base_token_get(i->pkey) > after &&
             base_token_get(i->pkey) <= upto)
             return true;
-    return !part->loaded || part->older_endings > 0 || repl->older_writes > 0;
+    return !subsystem->loaded || subsystem->older_endings > 0 || repl->older_writes > 0;
 }
 
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)

@@ -38,11 +38,11 @@ struct repli_instance *repli_instance_find(const struct repl *repl,
 struct repli_instance *repli_instance_get(struct repl *repl, const struct base_uuid *table_id,
                                           struct base_slice pkey)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     struct repli_instance *i = repli_instance_find(repl, table_id, pkey);
     if (i)
         return i;
-    i = part->instances.count < INSTANCES_MAX ? calloc(1, sizeof *i + pkey.len) : NULL;
+    i = subsystem->instances.count < INSTANCES_MAX ? calloc(1, sizeof *i + pkey.len) : NULL;
     if (!i)
         return NULL;
     i->table_id = *table_id;
@@ -50,7 +50,7 @@ struct repli_instance *repli_instance_get(struct repl *repl, const struct base_u
     memcpy(i->pkey, pkey.data, pkey.len);
     i->promised = *promise_of(repl, table_id, pkey);
     i->timer.fired = repli_instance_on_timer;
-    base_hash_insert(&part->instances, &i->by_key, hash_key(table_id, pkey));
+    base_hash_insert(&subsystem->instances, &i->by_key, hash_key(table_id, pkey));
     return i;
 }
 
@@ -74,7 +74,7 @@ void repli_instance_free(struct repl *repl, struct repli_instance *i)
 
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
-    if (i->accepted || i->busy || i->asks || i->reads || i->settling ||
+    if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering ||
         i->lease_ns > repli_now(repl) || i->done_until_ns > repli_now(repl))
         return;
     uint64_t *promise = promise_of(repl, &i->table_id, repli_instance_pkey(i));
@@ -107,10 +107,10 @@ void repli_instance_wake(struct repl *repl, struct repli_instance *i)
 
 void repli_instance_arm(struct repl *repl, struct repli_instance *i)
 {
-    uint64_t due = i->accepted && !i->settling ? i->settle_ns : UINT64_MAX;
+    uint64_t due = i->accepted && !i->recovering ? i->recover_ns : UINT64_MAX;
     if (i->lease_ns > repli_now(repl) && i->lease_ns < due)
         due = i->lease_ns;
-    if (i->asks && repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
+    if (i->waiting_prepares && repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
         i->fresh_until_ns < due)
         due = i->fresh_until_ns;
     if (i->done_until_ns > repli_now(repl) && i->done_until_ns < due)
@@ -127,22 +127,22 @@ static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repl
 {
     uint64_t mixed =
         (base_get_le64(repl->config.host_id.b) ^ i->accepted) * UINT64_C(0x9e3779b97f4a7c15);
-    return i->settle_after_ns + mixed % i->settle_after_ns;
+    return i->recover_after_ns + mixed % i->recover_after_ns;
 }
 
 void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *i,
                                       uint64_t after_ns)
 {
-    i->settle_after_ns =
+    i->recover_after_ns =
         after_ns < REPLI_PAXOS_RECOVER_MAX_NS ? after_ns : REPLI_PAXOS_RECOVER_MAX_NS;
-    i->settle_ns = repli_now(repl) + get_recovery_delay_ns(repl, i);
+    i->recover_ns = repli_now(repl) + get_recovery_delay_ns(repl, i);
 }
 
 bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t ballot,
                            struct base_shared *shared, struct base_slice bytes,
                            const struct repli_value *value)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     struct base_shared *own = base_shared_acquire(shared);
     if (!own) {
         struct base_buf copy;
@@ -172,7 +172,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     if (i->written) {
         repli_instance_mark_decided(repl, i);
     } else if (!i->is_listed) {
-        LIST_INSERT_HEAD(&part->undecided, i, undecided_link);
+        LIST_INSERT_HEAD(&subsystem->undecided, i, undecided_link);
         i->is_listed = true;
         repl->undecided++;
     }

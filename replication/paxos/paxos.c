@@ -23,14 +23,14 @@ static bool reads(const struct base_read *cmd, const struct repli_instance *i)
 
 static bool read_waits(struct repl *repl, const struct base_read *cmd, struct repli_wait *wait)
 {
-    struct repli_paxos *part = repl->paxos;
-    if (!part->loaded) {
-        wait->next = part->unloaded;
-        part->unloaded = wait;
+    struct repli_paxos *subsystem = repl->paxos;
+    if (!subsystem->loaded) {
+        wait->next = subsystem->unloaded;
+        subsystem->unloaded = wait;
         return true;
     }
     struct repli_instance *i = cmd->pkey.len ? repli_instance_find(repl, &cmd->table_id, cmd->pkey)
-                                             : LIST_FIRST(&part->undecided);
+                                             : LIST_FIRST(&subsystem->undecided);
     while (i && !(i->is_listed && reads(cmd, i)))
         i = cmd->pkey.len ? NULL : LIST_NEXT(i, undecided_link);
     if (!i)
@@ -42,18 +42,18 @@ static bool read_waits(struct repl *repl, const struct base_read *cmd, struct re
 
 static bool is_older_open(const struct repl *repl)
 {
-    const struct repli_paxos *part = repl->paxos;
-    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+    const struct repli_paxos *subsystem = repl->paxos;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
         if (i->accepted && i->epoch < repl->ring->fence)
             return true;
-    return !part->loaded || repli_paxos_awaits_live_members(repl);
+    return !subsystem->loaded || repli_paxos_awaits_live_members(repl);
 }
 
 static bool drop_accepted(struct repl *repl)
 {
-    struct repli_paxos *part = repl->paxos;
-    bool none = part->loaded;
-    BASE_HASH_FOREACH (struct repli_instance, i, &part->instances, by_key) {
+    struct repli_paxos *subsystem = repl->paxos;
+    bool none = subsystem->loaded;
+    BASE_HASH_FOREACH (struct repli_instance, i, &subsystem->instances, by_key) {
         if (!i->accepted)
             continue;
         none = false;
@@ -99,13 +99,13 @@ static void load(struct repl *repl, struct repli_timer *timer)
 
 static int paxos_open(struct repl *repl, struct base_err *err)
 {
-    struct repli_paxos *part = repl->paxos = calloc(1, sizeof *part);
-    if (part && !repli_is_coordinator_only(repl))
-        part->promises = calloc(REPLI_PAXOS_PROMISES, sizeof *part->promises);
-    if (!part || (!repli_is_coordinator_only(repl) && !part->promises))
+    struct repli_paxos *subsystem = repl->paxos = calloc(1, sizeof *subsystem);
+    if (subsystem && !repli_is_coordinator_only(repl))
+        subsystem->promises = calloc(REPLI_PAXOS_PROMISES, sizeof *subsystem->promises);
+    if (!subsystem || (!repli_is_coordinator_only(repl) && !subsystem->promises))
         return base_err_no_memory(err, "cluster: conditional writes");
-    part->unreserved_end = &part->unreserved;
-    part->load_again.fired = load;
+    subsystem->unreserved_end = &subsystem->unreserved;
+    subsystem->load_again.fired = load;
     repl->decisions = &decisions;
     return BASE_OK;
 }
@@ -132,16 +132,16 @@ static void paxos_report_degraded(const struct repl *repl, struct base_degraded 
 
 static void paxos_close(struct repl *repl)
 {
-    struct repli_paxos *part = repl->paxos;
-    if (!part)
+    struct repli_paxos *subsystem = repl->paxos;
+    if (!subsystem)
         return;
     repli_proposals_close(repl);
     repli_transactions_close(repl);
     repli_paxos_notify_close(repl);
     repli_paxos_recovery_close(repl);
-    repli_timer_disarm(repl, &part->load_again);
-    struct repli_wait *waits = part->unloaded;
-    part->unloaded = NULL;
+    repli_timer_disarm(repl, &subsystem->load_again);
+    struct repli_wait *waits = subsystem->unloaded;
+    subsystem->unloaded = NULL;
     for (struct repli_wait *next; waits; waits = next) {
         next = waits->next;
         waits->resume(repl, waits);
@@ -149,8 +149,8 @@ static void paxos_close(struct repl *repl)
     repli_paxos_free_instances(repl);
     repl->decisions = NULL;
     repl->undecided = 0;
-    free(part->promises);
-    free(part);
+    free(subsystem->promises);
+    free(subsystem);
     repl->paxos = NULL;
 }
 

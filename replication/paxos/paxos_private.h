@@ -96,10 +96,10 @@ struct repli_instance {
     uint64_t done, done_until_ns; /* last done ballot, cached for a short time */
     bool written;                 /* the value is in the local store or changes nothing */
     unsigned busy;                /* references held by operations in progress */
-    uint64_t settle_ns, settle_after_ns;
+    uint64_t recover_ns, recover_after_ns;
     uint64_t fresh_until_ns; /* until then a part is left to its coordinator */
-    bool settling;
-    struct repli_paxos_request *asks; /* waiting PREPAREs, in ascending ballot order */
+    bool recovering;
+    struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     struct repli_wait *reads;
     struct repli_timer timer;
     struct base_uuid table_id;
@@ -135,7 +135,7 @@ struct repli_paxos {
     uint64_t last_ballot;
     /* prune.c */
     struct repli_paxos_done_batch *batches;
-    struct repli_timer tell;
+    struct repli_timer notify_done;
     size_t older_endings; /* pending writes that record a round of earlier owners as done */
 };
 
@@ -167,7 +167,7 @@ enum {
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
 struct repli_promise {
     bool agreed;
-    bool looked;       /* rows only: another proposer has the lease; nothing is undecided */
+    bool rows_only;    /* rows only: another proposer has the lease; nothing is undecided */
     bool is_partial;   /* the acceptor has lost state: it counts only if all replicas agree */
     uint64_t ballot;   /* if not agreed, the highest promised ballot */
     uint64_t accepted; /* ballot of an accepted value not known to be done, or 0 */
@@ -180,7 +180,7 @@ struct repli_promise {
     bool has_pages; /* `page` holds one length-prefixed page per read command */
 };
 /* Validates and decodes a response. Returns false if it is malformed. */
-bool repli_promise_get(struct base_slice answer, struct repli_promise *out);
+bool repli_promise_get(struct base_slice response, struct repli_promise *out);
 BASE_MUST int repli_promise_put(struct base_buf *out, const struct repli_promise *promise);
 
 /* Submits a PREPARE or ACCEPT to the local acceptor. Calls `done` once, possibly before returning,
@@ -189,10 +189,10 @@ BASE_MUST int repli_promise_put(struct base_buf *out, const struct repli_promise
 void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct base_slice body,
                               struct base_shared *shared, uint64_t timeout_ns,
                               void (*done)(struct repl *repl, void *ctx, int rc,
-                                           struct base_slice answer),
+                                           struct base_slice response),
                               void *ctx, struct repli_paxos_request **out);
-/* Cancels the callback of a local request, which may itself still complete. `ask` may be NULL. */
-void repli_paxos_request_cancel(struct repli_paxos_request *ask);
+/* Cancels the callback of a local request, which may itself still complete. `request` may be NULL. */
+void repli_paxos_request_cancel(struct repli_paxos_request *request);
 /* Handles a PREPARE or ACCEPT from a peer. */
 void repli_paxos_handle(struct repl *repl, struct repl_inbound *in);
 /* Ends the rounds listed in `entries` (format in prune.c). Returns false if they are malformed. */
@@ -315,8 +315,8 @@ bool repli_paxos_awaits_live_members(const struct repl *repl);
 /* Paxos rounds (round.c). */
 
 enum repli_vote_state {
-    REPLI_VOTE_UNASKED,
-    REPLI_VOTE_ASKED,
+    REPLI_VOTE_NOT_REQUESTED,
+    REPLI_VOTE_REQUESTED,
     REPLI_VOTE_AGREED,
     REPLI_VOTE_ROWS_ONLY,
     REPLI_VOTE_REFUSED,
@@ -329,8 +329,8 @@ struct repli_vote { /* one replica's vote */
     struct base_uuid host_id;
     uint16_t member; /* index in the placement's ring snapshot */
     enum repli_vote_state state;
-    struct base_buf answer;
-    struct repli_promise promise; /* borrows from `answer` */
+    struct base_buf response;
+    struct repli_promise promise; /* borrows from `response` */
 };
 struct repli_round {
     /* Set by the owner of the round: */
@@ -339,7 +339,7 @@ struct repli_round {
     uint64_t deadline_ns;
     int64_t since_us; /* for REPLI_PREPARE_SUMMARY */
     /* Called after sending the requests and after each response. It may close the round. */
-    void (*answered)(struct repl *repl, struct repli_round *round);
+    void (*on_response)(struct repl *repl, struct repli_round *round);
     /* Maintained by the functions below: */
     struct base_schema *schema;
     const struct base_table *table; /* belongs to `schema` */
@@ -347,13 +347,13 @@ struct repli_round {
     const struct ring_range *range;
     uint64_t epoch;
     struct repli_need serial, level;
-    uint64_t ballot, former, heard; /* current, previous, highest seen in a rejection */
-    uint64_t found;                 /* highest accepted ballot in the promises */
-    unsigned busy;                  /* nonzero while sending; suppresses `answered` */
-    bool has_summaries;             /* the last PREPARE requested them */
-    bool outdated;                  /* a replica has rejected the plan as stale */
-    struct base_shared *value;      /* body of the last ACCEPT: ballot and value */
-    struct base_slice value_bytes;  /* the value within that body */
+    uint64_t ballot, former, highest_rejected; /* current, previous, highest seen in a rejection */
+    uint64_t found;                            /* highest accepted ballot in the promises */
+    unsigned busy;                             /* nonzero while sending; suppresses `on_response` */
+    bool has_summaries;                        /* the last PREPARE requested them */
+    bool outdated;                             /* a replica has rejected the plan as stale */
+    struct base_shared *value;                 /* body of the last ACCEPT: ballot and value */
+    struct base_slice value_bytes;             /* the value within that body */
     struct repli_vote *votes;
     size_t vote_count;
     struct repli_round *behind; /* next in the contention queue */
@@ -381,7 +381,7 @@ BASE_MUST int repli_round_stamp(const struct repl *repl, const struct repli_roun
                                 struct base_arena *arena, struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
 void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
-/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags. `answered`
+/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags. `on_response`
  * is called before they return, and may close the round. On NOMEM nothing was sent. */
 BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
                                   struct base_arena *arena, unsigned flags,

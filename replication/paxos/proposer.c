@@ -53,18 +53,18 @@ struct repli_proposal {
     struct base_arena arena;
     struct base_slice conditions, mutation;
     enum phase phase;
-    bool deep;              /* send REPLI_PREPARE_DEEP */
-    bool waits;             /* send REPLI_PREPARE_WAITS */
-    bool holds;             /* the conditions hold on the rows returned so far */
-    bool own;               /* the proposed mutation is ours */
-    bool unsure;            /* some acceptor may have accepted ours */
-    bool seals;             /* an empty value is proposed, to make the outcome of ours final */
-    bool is_final;          /* ours has taken effect, or never will */
-    struct base_slice ours; /* our own value, as proposed */
-    uint64_t our_ballot;    /* the last ballot under which we proposed it */
+    bool deep;     /* send REPLI_PREPARE_DEEP */
+    bool waits;    /* send REPLI_PREPARE_WAITS */
+    bool holds;    /* the conditions hold on the rows returned so far */
+    bool own;      /* the proposed mutation is ours */
+    bool unsure;   /* some acceptor may have accepted ours */
+    bool seals;    /* an empty value is proposed, to make the outcome of ours final */
+    bool is_final; /* ours has taken effect, or never will */
+    struct base_slice own_mutation; /* our own value, as proposed */
+    uint64_t our_ballot;            /* the last ballot under which we proposed it */
     struct level_write *level_write;
     /* The ballot under which we first proposed it, and hash_replicas at that time. */
-    uint64_t ours_since, ours_replicas;
+    uint64_t own_since, own_replicas;
     struct repli_timer deadline, again;
     uint64_t started_ns;
     size_t admitted;
@@ -80,7 +80,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p);
 /* Counts the votes and advances the proposal if its phase has succeeded or failed. */
 static void check_votes(struct repl *repl, struct repli_proposal *p);
 
-static void answered(struct repl *repl, struct repli_round *round)
+static void on_response(struct repl *repl, struct repli_round *round)
 {
     check_votes(repl, BASE_CONTAINER(round, struct repli_proposal, round));
 }
@@ -215,10 +215,10 @@ static int plan(struct repl *repl, struct repli_proposal *p, struct repl_outcome
     (void)base_mutation_times(&m, &p->round.since_us, &newest_us);
     p->round.pkey = m.pkey;
     p->round.table_id = m.table_id;
-    const int level = !p->write || p->write->what.consistency == BASE_CL_ANY
+    const int level = !p->write || p->write->spec.consistency == BASE_CL_ANY
                           ? BASE_CL_ONE
-                          : p->write->what.consistency;
-    const bool local = p->write ? p->write->what.local_serial : holds_local_value(repl, &p->round);
+                          : p->write->spec.consistency;
+    const bool local = p->write ? p->write->spec.local_serial : holds_local_value(repl, &p->round);
     int rc = repli_round_plan(repl, &p->round, &p->arena, level, local, outcome);
     return rc == BASE_OK && p->conditions.len
                ? base_conditions_check(p->conditions, p->round.table, &outcome->err)
@@ -271,7 +271,7 @@ static void write_chosen(struct repl *repl, struct repli_proposal *p)
     struct base_uuid *hosts = base_arena_alloc(&p->arena, r->vote_count * sizeof *hosts);
     size_t count = 0;
     for (size_t i = 0; hosts && i < r->vote_count; i++)
-        if (r->votes[i].state != REPLI_VOTE_UNASKED)
+        if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
             hosts[count++] = r->votes[i].host_id;
     repli_paxos_write(repl, r->ballot, r->value, r->value_bytes, r->serial.local_only, hosts,
                       count);
@@ -349,8 +349,8 @@ static bool is_nothing_chosen_since(struct repli_proposal *p)
 {
     uint64_t done;
     (void)repli_round_find(&p->round, &done);
-    return p->deep && p->ours_replicas && p->ours_replicas == hash_replicas(&p->round) &&
-           p->round.found < p->ours_since && done < p->ours_since;
+    return p->deep && p->own_replicas && p->own_replicas == hash_replicas(&p->round) &&
+           p->round.found < p->own_since && done < p->own_since;
 }
 
 /* Sets *out to a mutation that names the partition and changes nothing. */
@@ -427,13 +427,13 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         fail(repl, p, rc, err.text[0] ? err.text : base_err_words(rc));
     } else if (mutation.len) {
         p->own = true;
-        p->ours = mutation;
-        p->ours_since = p->round.ballot;
-        p->ours_replicas = hash_replicas(&p->round);
+        p->own_mutation = mutation;
+        p->own_since = p->round.ballot;
+        p->own_replicas = hash_replicas(&p->round);
         propose(repl, p, mutation);
     } else if (proposes && promised && is_nothing_chosen_since(p)) { /* our ACCEPT was lost */
         p->own = true;
-        propose(repl, p, p->ours);
+        propose(repl, p, p->own_mutation);
     } else if (promised && p->unsure && !nothing) {
         seal_outcome(repl, p);
     } else if (!proposes) {
@@ -474,8 +474,9 @@ static void promised(struct repl *repl, struct repli_proposal *p)
         begin_round(repl, p);
     } else if (open) {
         /* Without an id, equal bytes under another ballot may be another client's write. */
-        p->own = p->unsure && base_slice_equal(last->promise.value, p->ours) &&
-                 (value.mutation.len < p->ours.len || last->promise.accepted == p->our_ballot);
+        p->own =
+            p->unsure && base_slice_equal(last->promise.value, p->own_mutation) &&
+            (value.mutation.len < p->own_mutation.len || last->promise.accepted == p->our_ballot);
         struct base_slice mutation;
         int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
         if (rc == BASE_OK && value.is_local && !p->round.serial.local_only) {
@@ -511,7 +512,7 @@ static void level_write_done(struct repl_write *write)
             fail(p->repl, p, BASE_E_TIMEOUT,
                  "too few replicas acknowledged the commit for the consistency level");
     }
-    base_shared_release(write->what.bytes);
+    base_shared_release(write->spec.bytes);
     free(w);
 }
 
@@ -533,7 +534,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
     p->phase = PHASE_WAITS;
     p->level_write = w;
     w->proposal = p;
-    w->write.what = (struct base_write){.mutations = value.mutation,
+    w->write.spec = (struct base_write){.mutations = value.mutation,
                                         .mutation_count = 1,
                                         .bytes = base_shared_acquire(p->round.value),
                                         .consistency = p->round.level.consistency};
@@ -570,9 +571,9 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
     p->waits = true;
     if (p->phase == PHASE_ACCEPT && p->own) {
         /* Unanimous rejection rules out only this ACCEPT, not an earlier one. */
-        p->unsure = p->round.ballot != p->ours_since ||
+        p->unsure = p->round.ballot != p->own_since ||
                     repli_round_count(&p->round, REPLI_VOTE_AGREED) +
-                            repli_round_count(&p->round, REPLI_VOTE_ASKED) +
+                            repli_round_count(&p->round, REPLI_VOTE_REQUESTED) +
                             repli_round_count(&p->round, REPLI_VOTE_FAILED) >
                         0;
         p->deep |= p->unsure;
@@ -596,14 +597,14 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
  * nothing is open. */
 static void take_promises(struct repl *repl, struct repli_proposal *p)
 {
-    enum repli_vote_state own = REPLI_VOTE_UNASKED;
+    enum repli_vote_state own = REPLI_VOTE_NOT_REQUESTED;
     for (size_t i = 0; p->is_recovery && i < p->round.vote_count; i++)
         if (repli_is_self(repl, p->round.votes[i].host_id))
             own = p->round.votes[i].state;
     if (own == REPLI_VOTE_REFUSED) {
         release_promises(repl, p);
         retry(repl, p, RETRY_NS);
-    } else if (own != REPLI_VOTE_ASKED) {
+    } else if (own != REPLI_VOTE_REQUESTED) {
         promised(repl, p);
     }
 }
@@ -635,29 +636,29 @@ static void check_votes(struct repl *repl, struct repli_proposal *p)
 
 static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
 {
-    struct repli_paxos *part = repl->paxos;
-    struct repli_proposal *p = part->proposal_count < max ? calloc(1, sizeof *p) : NULL;
+    struct repli_paxos *subsystem = repl->paxos;
+    struct repli_proposal *p = subsystem->proposal_count < max ? calloc(1, sizeof *p) : NULL;
     if (!p)
         return NULL;
     p->repl = repl;
-    p->round.answered = answered;
+    p->round.on_response = on_response;
     base_arena_init(&p->arena);
     p->started_ns = repli_now(repl);
     p->deadline.fired = on_deadline;
     p->again.fired = on_retry;
-    p->next = part->proposals;
+    p->next = subsystem->proposals;
     if (p->next)
         p->next->prev = &p->next;
-    p->prev = &part->proposals;
-    part->proposals = p;
-    part->proposal_count++;
+    p->prev = &subsystem->proposals;
+    subsystem->proposals = p;
+    subsystem->proposal_count++;
     return p;
 }
 
 void repli_proposal_start(struct repl *repl, struct repl_write *write)
 {
     struct base_err *err = &write->outcome.err;
-    const size_t cost = write->what.condition.len + write->what.mutations.len + OP_COST;
+    const size_t cost = write->spec.condition.len + write->spec.mutations.len + OP_COST;
     struct repli_proposal *p = NULL;
     write->outcome.write_type = REPL_WRITE_CAS;
     int rc = repli_write_check_allowed(repl, true, err);
@@ -674,8 +675,8 @@ void repli_proposal_start(struct repl *repl, struct repl_write *write)
     if (rc == BASE_OK) {
         p->admitted = cost;
         p->write = write;
-        p->conditions = write->what.condition;
-        p->mutation = write->what.mutations;
+        p->conditions = write->spec.condition;
+        p->mutation = write->spec.mutations;
         rc = plan(repl, p, &write->outcome);
     }
     if (rc != BASE_OK) {

@@ -25,7 +25,7 @@ struct repli_paxos_done_batch {
     struct base_buf entries;
 };
 
-static void tell(struct repl *repl, struct repli_paxos_done_batch *batches)
+static void notify_done(struct repl *repl, struct repli_paxos_done_batch *batches)
 {
     int member = ring_member_find(repl->ring, batches->host_id);
     if (repli_is_self(repl, batches->host_id))
@@ -45,15 +45,15 @@ static void send_all_batches(struct repl *repl, struct repli_timer *timer)
     repl->paxos->batches = NULL;
     for (struct repli_paxos_done_batch *next; list; list = next) {
         next = list->next;
-        tell(repl, list);
+        notify_done(repl, list);
     }
 }
 
 static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
                       const struct base_uuid *table_id, struct base_slice pkey, enum round_end end)
 {
-    struct repli_paxos *part = repl->paxos;
-    struct repli_paxos_done_batch *batches = part->batches;
+    struct repli_paxos *subsystem = repl->paxos;
+    struct repli_paxos_done_batch *batches = subsystem->batches;
     while (batches && !base_uuid_equal(batches->host_id, host_id))
         batches = batches->next;
     if (!batches) {
@@ -62,8 +62,8 @@ static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ball
             return; /* Leases expire, and the acceptors recover the round themselves. */
         batches->host_id = host_id;
         base_buf_init(&batches->entries, SIZE_MAX / 2);
-        batches->next = part->batches;
-        part->batches = batches;
+        batches->next = subsystem->batches;
+        subsystem->batches = batches;
     }
     if (base_buf_reserve(&batches->entries, 8 + 1 + 16 + BASE_VARINT_LEN_MAX + pkey.len) ==
         BASE_OK) {
@@ -75,9 +75,10 @@ static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ball
     }
     /* A release is sent without delay because other proposers are waiting for it. */
     uint64_t after = end != END_RELEASED && batches->entries.len < BATCH_BYTES_MAX ? GATHER_NS : 0;
-    part->tell.fired = send_all_batches;
-    if (!repli_timer_is_armed(&part->tell) || part->tell.entry.due_ns > repli_now(repl) + after)
-        repli_timer_arm_after(repl, &part->tell, after);
+    subsystem->notify_done.fired = send_all_batches;
+    if (!repli_timer_is_armed(&subsystem->notify_done) ||
+        subsystem->notify_done.entry.due_ns > repli_now(repl) + after)
+        repli_timer_arm_after(repl, &subsystem->notify_done, after);
 }
 
 void repli_paxos_notify_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
@@ -94,11 +95,11 @@ void repli_instance_drop_value(struct repl *repl, struct repli_instance *i)
 
 void repli_paxos_notify_close(struct repl *repl)
 {
-    struct repli_paxos *part = repl->paxos;
-    repli_timer_disarm(repl, &part->tell);
-    while (part->batches) {
-        struct repli_paxos_done_batch *batches = part->batches;
-        part->batches = batches->next;
+    struct repli_paxos *subsystem = repl->paxos;
+    repli_timer_disarm(repl, &subsystem->notify_done);
+    while (subsystem->batches) {
+        struct repli_paxos_done_batch *batches = subsystem->batches;
+        subsystem->batches = batches->next;
         base_buf_fini(&batches->entries);
         free(batches);
     }

@@ -37,8 +37,8 @@ struct peer {
     struct repli_call call;
     struct peer *next;
     struct base_uuid host_id;
-    bool has_answered;  /* step 2 */
-    bool is_settled;    /* step 3 */
+    bool has_responded; /* step 2 */
+    bool is_recovered;  /* step 3 */
     bool is_recovering; /* it abstains too */
 };
 
@@ -95,21 +95,22 @@ void repli_paxos_recovery_close(struct repl *repl)
 /* This acceptor's status. */
 
 /* Returns the monotonic time at which the oldest open value was accepted, or UINT64_MAX. */
-static uint64_t oldest_open_ns(const struct repli_paxos *part)
+static uint64_t oldest_open_ns(const struct repli_paxos *subsystem)
 {
     uint64_t oldest = UINT64_MAX;
-    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
         if (i->accepted && i->opened_ns < oldest)
             oldest = i->opened_ns;
     return oldest;
 }
 
-static uint64_t highest_ballot(const struct repli_paxos *part)
+static uint64_t highest_ballot(const struct repli_paxos *subsystem)
 {
-    uint64_t highest = part->floor > part->last_ballot ? part->floor : part->last_ballot;
+    uint64_t highest =
+        subsystem->floor > subsystem->last_ballot ? subsystem->floor : subsystem->last_ballot;
     for (size_t n = 0; n < REPLI_PAXOS_PROMISES; n++)
-        highest = part->promises[n] > highest ? part->promises[n] : highest;
-    BASE_HASH_FOREACH (const struct repli_instance, i, &part->instances, by_key)
+        highest = subsystem->promises[n] > highest ? subsystem->promises[n] : highest;
+    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
         highest = i->promised > highest ? i->promised : highest;
     return highest;
 }
@@ -120,15 +121,15 @@ static uint64_t highest_ballot(const struct repli_paxos *part)
  * UINT64_MAX if one was loaded from disk (opened_ns is 0), which makes it older than any loss. */
 void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
 {
-    const struct repli_paxos *part = repl->paxos;
-    if (!part->loaded) {
+    const struct repli_paxos *subsystem = repl->paxos;
+    if (!subsystem->loaded) {
         repli_reply_failure(repl, in, BASE_E_OVERLOADED, (struct base_slice){0},
                             "the Paxos state has not been loaded yet");
         return;
     }
-    const uint64_t oldest = oldest_open_ns(part);
+    const uint64_t oldest = oldest_open_ns(subsystem);
     uint8_t body[STATUS_LEN] = {repl->is_abstaining};
-    base_put_le64(body + 1, highest_ballot(part));
+    base_put_le64(body + 1, highest_ballot(subsystem));
     base_put_le64(body + 9, oldest == UINT64_MAX ? 0
                             : oldest == 0        ? UINT64_MAX
                                                  : repli_now(repl) - oldest);
@@ -137,25 +138,25 @@ void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in)
 
 /* Polling the members. */
 
-/* Records a member's response to a request sent at `asked_ns`. The first response raises the ballot
+/* Records a member's response to a request sent at `requested_ns`. The first response raises the ballot
  * floor (step 2).
  *
- * The member measured `age_ns` after `asked_ns`, so it accepted its oldest open value no earlier
- * than asked_ns - age_ns. It passes step 3 if that is not before quiet_ns. The subtraction cannot
+ * The member measured `age_ns` after `requested_ns`, so it accepted its oldest open value no earlier
+ * than requested_ns - age_ns. It passes step 3 if that is not before quiet_ns. The subtraction cannot
  * wrap, because polling starts at quiet_ns. */
-static void record_status(struct repl *repl, struct peer *peer, uint64_t asked_ns, uint64_t ballot,
-                          uint64_t age_ns)
+static void record_status(struct repl *repl, struct peer *peer, uint64_t requested_ns,
+                          uint64_t ballot, uint64_t age_ns)
 {
-    struct repli_paxos *part = repl->paxos;
-    if (!peer->has_answered && ballot > part->floor)
-        part->floor = ballot;
-    peer->has_answered = true;
-    peer->is_settled |= age_ns <= asked_ns - part->recovery->quiet_ns;
+    struct repli_paxos *subsystem = repl->paxos;
+    if (!peer->has_responded && ballot > subsystem->floor)
+        subsystem->floor = ballot;
+    peer->has_responded = true;
+    peer->is_recovered |= age_ns <= requested_ns - subsystem->recovery->quiet_ns;
 }
 
-static void assume_status(struct repl *repl, struct peer *peer, uint64_t asked_ns)
+static void assume_status(struct repl *repl, struct peer *peer, uint64_t requested_ns)
 {
-    record_status(repl, peer, asked_ns, (uint64_t)repli_now_us(repl), ASSUMED_AGE_NS);
+    record_status(repl, peer, requested_ns, (uint64_t)repli_now_us(repl), ASSUMED_AGE_NS);
 }
 
 static void take_status(struct repl *repl, struct repli_call *call, int rc,
@@ -183,13 +184,13 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
         r->peers = peer;
     }
     if (!peer || peer->call.pending || !repl_is_alive(repl, to.host_id))
-        return peer && peer->is_settled;
+        return peer && peer->is_recovered;
     if (repl_has(repl, REPL_FEATURE_FENCES))
         repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
                          (struct base_slice){0}, repl->config.read_timeout_ns);
     else
         assume_status(repl, peer, repli_now(repl));
-    return peer->is_settled;
+    return peer->is_recovered;
 }
 
 static void end_recovery(struct repl_store_op *op)
@@ -211,10 +212,11 @@ static void end_recovery(struct repl_store_op *op)
 /* Rewrites the ballot reservation, whose row may have been lost, and then ends the recovery. */
 static void write_floor(struct repl *repl, struct repli_paxos_recovery *r)
 {
-    const struct repli_paxos *part = repl->paxos;
+    const struct repli_paxos *subsystem = repl->paxos;
     base_buf_reset(&r->group);
-    if (repli_paxos_put_reserved(&r->group, part->reserved > part->floor ? part->reserved
-                                                                         : part->floor) != BASE_OK)
+    if (repli_paxos_put_reserved(&r->group, subsystem->reserved > subsystem->floor
+                                                ? subsystem->reserved
+                                                : subsystem->floor) != BASE_OK)
         return;
     r->is_writing = true;
     r->written_quiet_ns = r->quiet_ns;
@@ -246,15 +248,15 @@ static void poll_members(struct repl *repl, struct repli_timer *timer)
 
 void repli_paxos_on_fences(struct repl *repl)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     bool is_new = false, lost_accepted = false;
     for (size_t i = 0; i < repl->fence_count; i++) {
         const struct repli_fence *fence = &repl->fences[i];
         if (!is_paxos_table(fence->range.table_id) || fence->is_released)
             continue;
-        is_new |= fence->is_new || !part->recovery;
+        is_new |= fence->is_new || !subsystem->recovery;
         lost_accepted |=
-            !part->loaded && base_uuid_equal(fence->range.table_id, repl_paxos_table_id);
+            !subsystem->loaded && base_uuid_equal(fence->range.table_id, repl_paxos_table_id);
     }
     if (!is_new)
         return;
@@ -263,18 +265,18 @@ void repli_paxos_on_fences(struct repl *repl)
                   "Paxos: this node has lost acceptor state and abstains from lightweight "
                   "transactions until the other replicas have completed all earlier rounds");
     repl->is_abstaining = true;
-    if (repli_timer_is_armed(&part->load_again))
-        repli_timer_arm_after(repl, &part->load_again, 0);
-    if (!part->recovery) {
-        part->recovery = calloc(1, sizeof *part->recovery);
-        if (!part->recovery) {
+    if (repli_timer_is_armed(&subsystem->load_again))
+        repli_timer_arm_after(repl, &subsystem->load_again, 0);
+    if (!subsystem->recovery) {
+        subsystem->recovery = calloc(1, sizeof *subsystem->recovery);
+        if (!subsystem->recovery) {
             repli_fences_notify_later(repl);
             return;
         }
-        part->recovery->timer.fired = poll_members;
-        base_buf_init(&part->recovery->group, SIZE_MAX);
+        subsystem->recovery->timer.fired = poll_members;
+        base_buf_init(&subsystem->recovery->group, SIZE_MAX);
     }
-    struct repli_paxos_recovery *r = part->recovery;
+    struct repli_paxos_recovery *r = subsystem->recovery;
     free_peers(repl, r);
     r->lost_accepted |= lost_accepted;
     r->quiet_ns = repli_now(repl) + repl->config.conditional_timeout_ns + REPLI_PAXOS_RECOVER_NS;
@@ -347,21 +349,21 @@ bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
 
 /* What the acceptor may do. */
 
-enum progress { PROGRESS_NONE, PROGRESS_ANSWERED, PROGRESS_SETTLED };
+enum progress { PROGRESS_NONE, PROGRESS_RESPONDED, PROGRESS_RECOVERED };
 
 /* Returns the step that all other replicas of the range have passed. */
 static enum progress range_progress(const struct repl *repl, const struct ring_range *range)
 {
-    enum progress least = PROGRESS_SETTLED;
+    enum progress least = PROGRESS_RECOVERED;
     for (uint16_t i = 0; i < range->write.count; i++) {
         const struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (repli_is_self(repl, host_id))
             continue;
         const struct peer *peer = find_peer(repl->paxos->recovery, host_id);
-        if (!peer || !peer->has_answered)
+        if (!peer || !peer->has_responded)
             return PROGRESS_NONE;
-        if (!peer->is_settled)
-            least = PROGRESS_ANSWERED;
+        if (!peer->is_recovered)
+            least = PROGRESS_RESPONDED;
     }
     return least;
 }
@@ -408,7 +410,7 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
         return false;
     const enum progress progress = range_progress(repl, range);
     const bool holds_old_value = i->accepted && i->opened_ns < repl->paxos->recovery->quiet_ns;
-    if (progress == PROGRESS_SETTLED && !holds_old_value)
+    if (progress == PROGRESS_RECOVERED && !holds_old_value)
         return true;
     const bool is_needed = range->move ? !has_intact_majority(repl, &range->move->from) ||
                                              !has_intact_majority(repl, &range->move->to)
@@ -426,9 +428,9 @@ bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd)
     const int64_t first = cmd->pkey.len ? base_token_get(cmd->pkey.data) : cmd->token_after + 1,
                   last = cmd->pkey.len ? first : cmd->token_upto;
     const struct ring_range *range = ring_placement_find(placement, first);
-    while (range_progress(repl, range) == PROGRESS_SETTLED && range->upto < last)
+    while (range_progress(repl, range) == PROGRESS_RECOVERED && range->upto < last)
         range++;
-    return range_progress(repl, range) == PROGRESS_SETTLED;
+    return range_progress(repl, range) == PROGRESS_RECOVERED;
 }
 
 /* The wait applies only if accepted values were lost (`lost_accepted`), and lasts until every other
@@ -440,7 +442,7 @@ bool repli_paxos_awaits_live_members(const struct repl *repl)
         const struct base_uuid host_id = repl->ring->members[i].host_id;
         const struct peer *peer = find_peer(r, host_id);
         if (!repli_is_self(repl, host_id) && repl_is_alive(repl, host_id) &&
-            !(peer && peer->is_settled))
+            !(peer && peer->is_recovered))
             return true;
     }
     return false;

@@ -22,7 +22,7 @@ void repli_round_stop(struct repl *repl, struct repli_round *r)
         repli_call_cancel(repl, &vote->call);
         repli_paxos_request_cancel(vote->own);
         vote->own = NULL;
-        base_buf_reset(&vote->answer);
+        base_buf_reset(&vote->response);
     }
 }
 
@@ -30,7 +30,7 @@ void repli_round_unplan(struct repl *repl, struct repli_round *r)
 {
     repli_round_stop(repl, r);
     for (size_t i = 0; i < r->vote_count; i++)
-        base_buf_fini(&r->votes[i].answer);
+        base_buf_fini(&r->votes[i].response);
     r->vote_count = 0;
     ring_placement_release(r->placement);
     r->placement = NULL;
@@ -49,7 +49,7 @@ void repli_round_close(struct repl *repl, struct repli_round *r)
 void repli_round_notify(struct repl *repl, const struct repli_round *r, uint64_t ballot, bool over)
 {
     for (size_t i = 0; i < r->vote_count; i++)
-        if (r->votes[i].state != REPLI_VOTE_UNASKED)
+        if (r->votes[i].state != REPLI_VOTE_NOT_REQUESTED)
             repli_paxos_notify_done(repl, r->votes[i].host_id, ballot, &r->table_id, r->pkey, over);
 }
 
@@ -94,7 +94,7 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
         vote->of = r;
         vote->member = set->members[i];
         vote->host_id = repl->ring->members[vote->member].host_id;
-        base_buf_init(&vote->answer, SIZE_MAX / 2);
+        base_buf_init(&vote->response, SIZE_MAX / 2);
     }
     return BASE_OK;
 }
@@ -119,15 +119,15 @@ static uint64_t own_number(const struct repl *repl)
 
 void repli_round_next_ballot(struct repl *repl, struct repli_round *r)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     r->former = r->ballot;
     r->ballot = (uint64_t)repli_now_us(repl);
-    if (r->ballot <= r->heard)
-        r->ballot = r->heard + 1;
-    if (r->ballot <= part->last_ballot)
-        r->ballot = part->last_ballot + 1;
+    if (r->ballot <= r->highest_rejected)
+        r->ballot = r->highest_rejected + 1;
+    if (r->ballot <= subsystem->last_ballot)
+        r->ballot = subsystem->last_ballot + 1;
     r->ballot += (own_number(repl) - r->ballot) % BALLOT_NODE_SLOTS;
-    part->last_ballot = r->ballot;
+    subsystem->last_ballot = r->ballot;
 }
 
 /* Counting votes. */
@@ -154,7 +154,7 @@ bool repli_vote_has_current_rows(const struct repli_vote *vote)
 }
 bool repli_vote_may_agree(const struct repli_vote *vote)
 {
-    return vote->state == REPLI_VOTE_AGREED || vote->state == REPLI_VOTE_ASKED;
+    return vote->state == REPLI_VOTE_AGREED || vote->state == REPLI_VOTE_REQUESTED;
 }
 bool repli_vote_written(const struct repli_vote *vote)
 {
@@ -262,8 +262,8 @@ const struct repli_vote *repli_round_find(struct repli_round *r, uint64_t *done)
 
 /* Sending requests. */
 
-static bool is_asked(const struct repl *repl, const struct repli_round *r,
-                     const struct repli_vote *vote)
+static bool is_contacted(const struct repl *repl, const struct repli_round *r,
+                         const struct repli_vote *vote)
 {
     const struct ring_member *member = &r->placement->state->members[vote->member];
     return (repli_is_self(repl, vote->host_id) || repl_is_alive(repl, vote->host_id)) &&
@@ -274,20 +274,20 @@ static void record_vote(struct repl *repl, struct repli_vote *vote, int rc, stru
 {
     struct repli_round *r = vote->of;
     vote->promise = (struct repli_promise){0};
-    base_buf_reset(&vote->answer);
+    base_buf_reset(&vote->response);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(&vote->answer, body);
-    if (rc == BASE_OK && !repli_promise_get(base_buf_view(&vote->answer), &vote->promise))
+        rc = base_buf_put_slice(&vote->response, body);
+    if (rc == BASE_OK && !repli_promise_get(base_buf_view(&vote->response), &vote->promise))
         rc = BASE_E_CORRUPT;
-    vote->state = rc != BASE_OK          ? REPLI_VOTE_FAILED
-                  : vote->promise.agreed ? REPLI_VOTE_AGREED
-                  : vote->promise.looked ? REPLI_VOTE_ROWS_ONLY
-                                         : REPLI_VOTE_REFUSED;
-    if (vote->promise.ballot > r->heard)
-        r->heard = vote->promise.ballot;
+    vote->state = rc != BASE_OK             ? REPLI_VOTE_FAILED
+                  : vote->promise.agreed    ? REPLI_VOTE_AGREED
+                  : vote->promise.rows_only ? REPLI_VOTE_ROWS_ONLY
+                                            : REPLI_VOTE_REFUSED;
+    if (vote->promise.ballot > r->highest_rejected)
+        r->highest_rejected = vote->promise.ballot;
     r->outdated |= rc == BASE_E_STALE;
     if (!r->busy)
-        r->answered(repl, r);
+        r->on_response(repl, r);
 }
 
 static void on_local_response(struct repl *repl, void *ctx, int rc, struct base_slice body)
@@ -311,10 +311,10 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
     repli_round_stop(repl, r);
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
-        vote->state = is_asked(repl, r, vote) ? REPLI_VOTE_ASKED : REPLI_VOTE_UNASKED;
-        if (vote->state == REPLI_VOTE_ASKED && repli_is_self(repl, vote->host_id)) {
+        vote->state = is_contacted(repl, r, vote) ? REPLI_VOTE_REQUESTED : REPLI_VOTE_NOT_REQUESTED;
+        if (vote->state == REPLI_VOTE_REQUESTED && repli_is_self(repl, vote->host_id)) {
             self = vote;
-        } else if (vote->state == REPLI_VOTE_ASKED) {
+        } else if (vote->state == REPLI_VOTE_REQUESTED) {
             /* Use the plan's ring snapshot, because members may have left since. */
             const struct ring_member *m = &r->placement->state->members[vote->member];
             vote->call.done = on_peer_response;
@@ -327,7 +327,7 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
         repli_paxos_submit_local(repl, verb, body, shared, left, on_local_response, self,
                                  &self->own);
     r->busy--;
-    r->answered(repl, r);
+    r->on_response(repl, r);
 }
 
 int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_arena *arena,

@@ -200,7 +200,7 @@ static int collect(struct repl_store_op *store_op, struct base_source *source, s
  * row that cannot be decoded is reported as CORRUPT. */
 static int restore_state(struct repl *repl, struct base_slice found)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     struct base_reader in = base_reader(found);
     struct repli_value accepted;
     while (base_reader_left(&in) > 0) {
@@ -212,7 +212,7 @@ static int restore_state(struct repl *repl, struct base_slice found)
         memcpy(table_id.b, id.data, 16);
         const uint64_t ballot = base_get_le64(value.data);
         if (base_uuid_equal(table_id, reservation_table_id)) {
-            part->floor = part->reserved = ballot;
+            subsystem->floor = subsystem->reserved = ballot;
             continue;
         }
         struct repli_instance *instance = repli_instance_get(repl, &table_id, pkey);
@@ -248,7 +248,7 @@ static bool raise_fence(struct repl *repl, struct load *load)
 
 static void loaded(struct repl *repl, struct load *load)
 {
-    struct repli_paxos *part = repl->paxos;
+    struct repli_paxos *subsystem = repl->paxos;
     repli_fences_refresh(repl); /* The acceptor must not vote before it knows of a loss. */
     while (load->store_op.rc == BASE_OK && repli_paxos_find_unfenced_loss(repl, &load->loss)) {
         if (repl->closing)
@@ -261,10 +261,10 @@ static void loaded(struct repl *repl, struct load *load)
     if (rc == BASE_OK)
         rc = restore_state(repl, base_buf_view(&load->found));
     if (rc == BASE_OK) {
-        part->loaded = true;
+        subsystem->loaded = true;
         repl->undecided--;
-        struct repli_wait *waits = part->unloaded;
-        part->unloaded = NULL;
+        struct repli_wait *waits = subsystem->unloaded;
+        subsystem->unloaded = NULL;
         for (struct repli_wait *next; waits; waits = next) {
             next = waits->next;
             waits->resume(repl, waits);
@@ -272,7 +272,7 @@ static void loaded(struct repl *repl, struct load *load)
     } else if (!repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "Paxos: cannot read the accepted proposals: %s",
                   rc == load->store_op.rc ? load->store_op.err.text : base_err_words(rc));
-        repli_timer_arm_after(repl, &part->load_again, LOAD_AGAIN_NS);
+        repli_timer_arm_after(repl, &subsystem->load_again, LOAD_AGAIN_NS);
     }
     base_buf_fini(&load->found);
     free(load);

@@ -62,7 +62,7 @@ struct part { /* the transaction's state in one partition */
     struct base_slice name, wanted, value; /* name: an empty mutation; wanted: read commands */
     struct base_slice footprint;           /* what may be written; empty if unknown */
     enum found found;
-    bool is_asked;
+    bool is_contacted;
     bool is_mine; /* the value that it accepts belongs to this transaction */
 };
 struct transaction {
@@ -92,7 +92,7 @@ static void resolve(struct repl *repl, struct transaction *t);
 /* Counts the votes and advances the transaction if its phase has succeeded or failed. */
 static void check_votes(struct repl *repl, struct transaction *t);
 
-static void answered(struct repl *repl, struct repli_round *round)
+static void on_response(struct repl *repl, struct repli_round *round)
 {
     check_votes(repl, BASE_CONTAINER(round, struct part, round)->of);
 }
@@ -245,10 +245,12 @@ static bool plan(struct repl *repl, struct transaction *t)
 /* Picks one ballot for all partitions. */
 static void next_ballot(struct repl *repl, struct transaction *t)
 {
-    uint64_t heard = 0;
+    uint64_t highest_rejected = 0;
     for (size_t i = 0; i < t->part_count; i++)
-        heard = t->parts[i].round.heard > heard ? t->parts[i].round.heard : heard;
-    t->parts[0].round.heard = heard;
+        highest_rejected = t->parts[i].round.highest_rejected > highest_rejected
+                               ? t->parts[i].round.highest_rejected
+                               : highest_rejected;
+    t->parts[0].round.highest_rejected = highest_rejected;
     repli_round_next_ballot(repl, &t->parts[0].round);
     for (size_t i = 1; i < t->part_count; i++) {
         t->parts[i].round.former = t->parts[i].round.ballot;
@@ -264,7 +266,7 @@ static void prepare_all(struct repl *repl, struct transaction *t, enum phase pha
     t->busy++;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct part *part = &t->parts[i];
-        part->is_asked = true;
+        part->is_contacted = true;
         const bool summarizes = phase == PHASE_PREPARE && part->footprint.len;
         part->round.since_us = since_us;
         rc = repli_round_prepare(repl, &part->round, &t->arena,
@@ -279,7 +281,7 @@ static void prepare_all(struct repl *repl, struct transaction *t, enum phase pha
         fail(repl, t, rc, "out of memory");
 }
 
-/* Sends an ACCEPT with its `value` to each partition that has `is_asked` set. */
+/* Sends an ACCEPT with its `value` to each partition that has `is_contacted` set. */
 static void accept_all(struct repl *repl, struct transaction *t, enum phase phase)
 {
     int rc = BASE_OK;
@@ -287,7 +289,7 @@ static void accept_all(struct repl *repl, struct transaction *t, enum phase phas
     t->unsure = true;
     t->busy++;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
-        if (t->parts[i].is_asked)
+        if (t->parts[i].is_contacted)
             rc = repli_round_accept(repl, &t->parts[i].round, t->parts[i].value);
     t->busy--;
     if (rc == BASE_OK)
@@ -384,7 +386,7 @@ static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
         return count ? BASE_E_NOMEM : BASE_E_NOTFOUND;
     }
     *h = (struct happened){.repl = repl, .group = group, .of = t};
-    h->write.what = (struct base_write){.mutations = base_buf_view(&h->group),
+    h->write.spec = (struct base_write){.mutations = base_buf_view(&h->group),
                                         .mutation_count = count,
                                         .consistency = at_level ? t->level : BASE_CL_QUORUM};
     h->write.done = at_level ? on_level_written : on_majority_written;
@@ -418,14 +420,14 @@ static void happened(struct repl *repl, struct transaction *t)
 /* Executing a client's transaction. */
 
 /* Encodes the read commands for this partition into part->wanted. */
-static int put_reads(struct transaction *t, const struct base_transaction *what, struct part *part)
+static int put_reads(struct transaction *t, const struct base_transaction *spec, struct part *part)
 {
     struct base_buf wanted, command;
     int rc = BASE_OK;
     base_buf_init_in_arena(&wanted, &t->arena, SIZE_MAX / 2);
     base_buf_init(&command, SIZE_MAX / 2);
-    for (size_t i = 0; i < what->read_count && rc == BASE_OK; i++) {
-        const struct base_transaction_read *read = &what->reads[i];
+    for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
+        const struct base_transaction_read *read = &spec->reads[i];
         struct base_command bytes = {.cmd = *read->cmd, .limits = BASE_PAGE_LIMITS_NONE};
         bytes.cmd.reversed = false; /* Acceptors only read forward. See open_read_rows(). */
         if (!base_uuid_equal(read->table->id, part->round.table_id) ||
@@ -451,35 +453,35 @@ static struct part *part_of(struct transaction *t, const struct base_uuid *table
     return NULL;
 }
 
-static int put_footprints(struct transaction *t, const struct base_transaction *what)
+static int put_footprints(struct transaction *t, const struct base_transaction *spec)
 {
-    struct base_reader in = base_reader(what->footprint);
+    struct base_reader in = base_reader(spec->footprint);
     int rc = BASE_OK;
-    while (rc == BASE_OK && !what->keeps_timestamps && base_reader_left(&in)) {
+    while (rc == BASE_OK && !spec->keeps_timestamps && base_reader_left(&in)) {
         struct base_mutation m;
         struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
         rc = part ? base_overwrite_make_footprint(
                         base_schema_table_by_id(t->repl->schema, m.table_id), &m,
-                        what->footprint_lacks_cells, &t->arena, &part->footprint)
+                        spec->footprint_lacks_cells, &t->arena, &part->footprint)
                   : BASE_E_INVALID;
     }
     return rc;
 }
 
 /* Opens the merged rows of each of the transaction's reads. */
-static int open_read_rows(struct repl *repl, struct transaction *t, struct base_transaction *what,
+static int open_read_rows(struct repl *repl, struct transaction *t, struct base_transaction *spec,
                           struct base_err *err)
 {
     const int64_t now_s = repli_now_s(repl);
     const struct base_merge_options options = {
         .purge = {.now_s = now_s, .gc_before_s = now_s, .purgeable_ts = INT64_MAX}};
     int rc = BASE_OK;
-    for (size_t i = 0; i < what->read_count && rc == BASE_OK; i++) {
-        struct base_transaction_read *read = &what->reads[i];
+    for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
+        struct base_transaction_read *read = &spec->reads[i];
         const struct part *part = part_of(t, &read->table->id, read->cmd->pkey);
         size_t number = 0;
         for (size_t k = 0; k < i; k++)
-            number += part_of(t, &what->reads[k].table->id, what->reads[k].cmd->pkey) == part;
+            number += part_of(t, &spec->reads[k].table->id, spec->reads[k].cmd->pkey) == part;
         rc = repli_round_rows(&part->round, &t->arena, number, &options, &read->rows, err);
         if (rc == BASE_OK && read->cmd->reversed)
             rc = repli_reverse_rows(&t->arena, &read->rows, err);
@@ -501,19 +503,19 @@ static int assign_timestamps(struct transaction *t, struct part *part, int64_t c
 }
 
 /* Sets the value of each part: its mutation and the list of all partitions. */
-static int build_part_values(struct transaction *t, const struct base_transaction *what,
+static int build_part_values(struct transaction *t, const struct base_transaction *spec,
                              struct base_err *err)
 {
-    struct base_reader in = base_reader(what->mutations);
+    struct base_reader in = base_reader(spec->mutations);
     const struct repl_ports *ports = &t->repl->ports;
     int rc = BASE_OK;
     (void)ports->timestamp(ports->ctx); /* a commit uses two timestamps */
     const int64_t commit_us = ports->timestamp(ports->ctx);
     for (size_t i = 0; i < t->part_count; i++) {
         t->parts[i].value = t->parts[i].name;
-        t->parts[i].is_asked = t->parts[i].is_mine = true;
+        t->parts[i].is_contacted = t->parts[i].is_mine = true;
     }
-    for (size_t i = 0; i < what->mutation_count && rc == BASE_OK; i++) {
+    for (size_t i = 0; i < spec->mutation_count && rc == BASE_OK; i++) {
         const uint8_t *start = in.p;
         struct base_mutation m;
         struct part *part = base_mutation_decode(&in, &m) ? part_of(t, &m.table_id, m.pkey) : NULL;
@@ -521,7 +523,7 @@ static int build_part_values(struct transaction *t, const struct base_transactio
             return base_err_set(err, BASE_E_INVALID,
                                 "the transaction writes to a partition that it did not declare");
         part->value = base_slice(start, (size_t)(in.p - start));
-        if (!what->keeps_timestamps)
+        if (!spec->keeps_timestamps)
             rc = assign_timestamps(t, part, commit_us, err);
     }
     if (rc != BASE_OK)
@@ -556,7 +558,7 @@ static bool is_open(struct repl *repl, struct part *part)
  * mutations. */
 static void on_all_promised(struct repl *repl, struct transaction *t)
 {
-    struct base_transaction *what = t->client->what;
+    struct base_transaction *spec = t->client->spec;
     struct base_err err = {0};
     bool open = false;
     for (size_t i = 0; i < t->part_count; i++)
@@ -566,17 +568,17 @@ static void on_all_promised(struct repl *repl, struct transaction *t)
         schedule_retry(repl, t, RETRY_NS);
         return;
     }
-    what->mutations = (struct base_slice){0};
-    what->mutation_count = 0;
-    int rc = open_read_rows(repl, t, what, &err);
+    spec->mutations = (struct base_slice){0};
+    spec->mutation_count = 0;
+    int rc = open_read_rows(repl, t, spec, &err);
     if (rc == BASE_OK)
-        rc = what->decide(what, &err);
-    base_transaction_close_rows(what);
-    if (rc == BASE_OK && what->mutation_count)
-        rc = build_part_values(t, what, &err);
+        rc = spec->decide(spec, &err);
+    base_transaction_close_rows(spec);
+    if (rc == BASE_OK && spec->mutation_count)
+        rc = build_part_values(t, spec, &err);
     if (rc != BASE_OK) {
         fail(repl, t, rc, err.text[0] ? err.text : base_err_words(rc));
-    } else if (what->mutation_count) {
+    } else if (spec->mutation_count) {
         t->proposed_ns = repli_now(repl);
         t->proposed_ballot = t->parts[0].round.ballot;
         t->proposed_epoch = t->parts[0].round.epoch;
@@ -678,8 +680,8 @@ static void commit_or_abort(struct repl *repl, struct transaction *t)
     t->is_conclusive = t->client && is_resolution_conclusive(repl, t);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct part *part = &t->parts[i];
-        part->is_asked = (part->found == FOUND_PART) == is_committed;
-        if (part->is_asked && part->is_mine && part->found == FOUND_NOTHING)
+        part->is_contacted = (part->found == FOUND_PART) == is_committed;
+        if (part->is_contacted && part->is_mine && part->found == FOUND_NOTHING)
             rc = put_abort_marker(t, part);
     }
     if (rc == BASE_OK)
@@ -695,10 +697,10 @@ static void abort_remaining_parts(struct repl *repl, struct transaction *t)
     size_t count = 0;
     int rc = BASE_OK;
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
-        t->parts[i].is_asked = t->parts[i].found == FOUND_PART;
-        if (t->parts[i].is_asked)
+        t->parts[i].is_contacted = t->parts[i].found == FOUND_PART;
+        if (t->parts[i].is_contacted)
             rc = put_abort_marker(t, &t->parts[i]);
-        count += t->parts[i].is_asked;
+        count += t->parts[i].is_contacted;
     }
     if (rc != BASE_OK)
         fail(repl, t, rc, "out of memory");
@@ -764,7 +766,7 @@ static void check_votes(struct repl *repl, struct transaction *t)
         return;
     for (size_t i = 0; i < t->part_count; i++) {
         const struct repli_round *r = &t->parts[i].round;
-        if (!t->parts[i].is_asked || repli_round_is_met(repl, r, &r->serial, repli_vote_agreed))
+        if (!t->parts[i].is_contacted || repli_round_is_met(repl, r, &r->serial, repli_vote_agreed))
             continue;
         all = false;
         if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
@@ -822,7 +824,7 @@ static int add_part(struct transaction *t, const struct base_transaction_partiti
                           .round = {.table_id = partition->table_id,
                                     .pkey = pkey,
                                     .deadline_ns = t->deadline_ns,
-                                    .answered = answered}};
+                                    .on_response = on_response}};
     t->partitions[t->part_count++] = (struct base_transaction_partition){partition->table_id, pkey};
     return rc;
 }
@@ -830,19 +832,19 @@ static int add_part(struct transaction *t, const struct base_transaction_partiti
 static int open_client(struct repl *repl, struct repl_transaction *client, struct transaction **out)
 {
     struct base_err *err = &client->outcome.err;
-    const struct base_transaction *what = client->what;
+    const struct base_transaction *spec = client->spec;
     struct transaction *t = NULL;
     int rc = repli_write_check_allowed(repl, true, err);
     if (rc == BASE_OK &&
-        (what->partition_count == 0 || what->partition_count > BASE_TRANSACTION_PARTITIONS_MAX))
+        (spec->partition_count == 0 || spec->partition_count > BASE_TRANSACTION_PARTITIONS_MAX))
         return base_err_set(
             err, BASE_E_LIMIT,
             "a transaction must involve 1 to %d partitions, but this one involves %zu",
-            BASE_TRANSACTION_PARTITIONS_MAX, what->partition_count);
-    const size_t cost = OP_COST * (1 + what->partition_count);
+            BASE_TRANSACTION_PARTITIONS_MAX, spec->partition_count);
+    const size_t cost = OP_COST * (1 + spec->partition_count);
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
     if (admitted)
-        t = transaction_new(repl, what->partition_count);
+        t = transaction_new(repl, spec->partition_count);
     if (admitted && !t)
         repli_leave(repl, cost);
     if (rc != BASE_OK || !t)
@@ -851,15 +853,15 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
                                             "transaction: too many requests are in flight on this "
                                             "node; nothing was written; retry later");
     t->admitted = cost;
-    t->level = what->consistency == BASE_CL_ANY ? BASE_CL_ONE : what->consistency;
+    t->level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
     t->deadline_ns = t->started_ns + (client->timeout_ns ? client->timeout_ns
                                                          : repl->config.conditional_timeout_ns);
-    for (size_t i = 0; i < what->partition_count && rc == BASE_OK; i++)
-        rc = add_part(t, &what->partitions[i]);
+    for (size_t i = 0; i < spec->partition_count && rc == BASE_OK; i++)
+        rc = add_part(t, &spec->partitions[i]);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
-        rc = put_reads(t, what, &t->parts[i]);
+        rc = put_reads(t, spec, &t->parts[i]);
     if (rc == BASE_OK)
-        rc = put_footprints(t, what);
+        rc = put_footprints(t, spec);
     if (rc != BASE_OK) {
         transaction_free(repl, t);
         return base_err_set(err, rc, "transaction: %s", base_err_words(rc));
@@ -871,7 +873,7 @@ static int open_client(struct repl *repl, struct repl_transaction *client, struc
 void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
 {
     struct transaction *t = NULL;
-    BASE_ASSERT(client->done && client->what->decide);
+    BASE_ASSERT(client->done && client->spec->decide);
     repli_event_begin(repl);
     client->outcome = (struct repl_outcome){0};
     int rc = repl_need(repl, REPL_FEATURE_TRANSACTIONS, &client->outcome.err);

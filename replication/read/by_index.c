@@ -108,10 +108,10 @@ int repli_index_choice_encode_request(struct repli_fetch *f)
     return base_command_encode(&request, &f->body);
 }
 
-void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_slice *answer)
+void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_slice *response)
 {
     const struct base_read *cmd = &f->request.cmd;
-    struct base_reader in = base_reader(answer ? *answer : (struct base_slice){0});
+    struct base_reader in = base_reader(response ? *response : (struct base_slice){0});
     uint64_t least = UINT64_MAX, count;
     f->choice = (size_t)(base_index_filter(f->table, cmd) - cmd->filters);
     for (size_t i = 0; i < cmd->filter_count; i++) {
@@ -247,7 +247,7 @@ int repli_collect_row_keys(struct repli_fetch *f)
     int rc = BASE_OK;
     base_buf_init(&g.bytes, ROW_KEYS_BYTES_MAX);
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next)
-        if (c->state == REPLI_CONTACT_ANSWERED && c->has_page)
+        if (c->state == REPLI_CONTACT_RESPONDED && c->has_page)
             rc = add_page(&g, f, c, &end, of_rows);
     if (rc == BASE_OK)
         rc = put_row_keys(&g, &f->row_keys);

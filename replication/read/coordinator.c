@@ -324,7 +324,7 @@ static void end_stale_page(struct read_state *s)
 {
     const struct repl *repl = s->repl;
     struct repl_read *read = s->read;
-    if (!is_client_read(read) || repl->reads->heard_epoch > repl_epoch(repl) ||
+    if (!is_client_read(read) || repl->reads->peer_epoch > repl_epoch(repl) ||
         base_schema_table_by_id(repl->schema, read->table->id) != read->table)
         page_end(s, BASE_E_STALE);
     else
@@ -686,11 +686,11 @@ static void reads_handle(struct repl *repl, struct repl_inbound *in)
         repli_replica_read_handle(repl, in);
 }
 
-static void reads_heard_epoch(struct repl *repl, struct base_uuid who, uint64_t epoch)
+static void reads_on_peer_epoch(struct repl *repl, struct base_uuid peer_id, uint64_t epoch)
 {
-    (void)who;
-    if (epoch > repl->reads->heard_epoch)
-        repl->reads->heard_epoch = epoch;
+    (void)peer_id;
+    if (epoch > repl->reads->peer_epoch)
+        repl->reads->peer_epoch = epoch;
 }
 
 const struct repli_subsystem repli_reads_subsystem = {
@@ -698,5 +698,5 @@ const struct repli_subsystem repli_reads_subsystem = {
     .close = reads_close,
     .handle = reads_handle,
     .on_epoch = reads_on_epoch,
-    .heard_epoch = reads_heard_epoch,
+    .peer_epoch = reads_on_peer_epoch,
 };

@@ -124,18 +124,18 @@ static bool page_fits(const struct repli_fetch *f, const struct base_page_end *e
     return !r->after_pkey.len || base_page_end_compare(&after, end, r->cmd.reversed) < 0;
 }
 
-static void contact_answered(struct repli_contact *c, struct base_slice body)
+static void on_contact_response(struct repli_contact *c, struct base_slice body)
 {
     struct repli_fetch *f = c->fetch;
     if (f->phase == REPLI_FETCH_CHOOSE) {
         repli_index_choice_apply_counts(f, &body);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
-        if (body.len != sizeof c->sums) {
+        if (body.len != sizeof c->digests) {
             contact_failed(c, BASE_E_CORRUPT, "malformed subrange digests");
             return;
         }
-        memcpy(c->sums, body.data, sizeof c->sums);
-    } else if (c->asked_digest) {
+        memcpy(c->digests, body.data, sizeof c->digests);
+    } else if (c->digest_requested) {
         if (body.len != sizeof c->digest) {
             contact_failed(c, BASE_E_CORRUPT, "malformed digest");
             return;
@@ -151,7 +151,7 @@ static void contact_answered(struct repli_contact *c, struct base_slice body)
         c->has_digest = false;
         f->data_present = true;
     }
-    c->state = REPLI_CONTACT_ANSWERED;
+    c->state = REPLI_CONTACT_RESPONDED;
 }
 
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
@@ -163,10 +163,10 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
         repli_snitch_observe(repl, c->peer.host_id, repli_now(repl) - c->sent_ns);
     if (rc == BASE_OK) {
         base_buf_reset(&c->page);
-        if (!c->asked_digest && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
+        if (!c->digest_requested && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
             contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
         else
-            contact_answered(c, c->asked_digest ? reply->body : base_buf_view(&c->page));
+            on_contact_response(c, c->digest_requested ? reply->body : base_buf_view(&c->page));
     } else {
         char words[512];
         contact_failed(c, rc, copy_error_text(reply, rc, words, sizeof words));
@@ -180,14 +180,14 @@ static void take_local_result(struct repli_contact *c, struct repli_replica_read
     if (r->rc != BASE_OK) {
         contact_failed(c, r->rc, r->err.text);
     } else if (f->phase == REPLI_FETCH_COMPARE) {
-        contact_answered(c, base_buf_view(&r->page));
-    } else if (c->asked_digest) {
-        contact_answered(c, base_slice(r->digest, sizeof r->digest));
+        on_contact_response(c, base_buf_view(&r->page));
+    } else if (c->digest_requested) {
+        on_contact_response(c, base_slice(r->digest, sizeof r->digest));
     } else {
         struct base_buf swap = c->page; /* swap to avoid a copy */
         c->page = r->page;
         r->page = swap;
-        contact_answered(c, base_buf_view(&c->page));
+        on_contact_response(c, base_buf_view(&c->page));
     }
     repli_replica_read_put(f->repl, r);
 }
@@ -209,7 +209,7 @@ static void send_request(struct repli_contact *c, bool digest)
     uint64_t now = repli_now(repl);
     f->body.data[0] = (uint8_t)(digest ? f->body.data[0] | BASE_COMMAND_DIGEST
                                        : f->body.data[0] & ~BASE_COMMAND_DIGEST);
-    c->asked_digest = digest;
+    c->digest_requested = digest;
     c->state = REPLI_CONTACT_PENDING;
     c->sent_ns = now;
     c->has_page = c->has_digest = false;
@@ -283,17 +283,17 @@ static bool send_to_next(struct repli_fetch *f, bool digest)
 /* Completing the fetch. */
 
 struct tally {
-    unsigned answered, pending, pages, page_pending;
+    unsigned responded, pending, pages, page_pending;
 };
 
 static struct tally count(const struct repli_fetch *f)
 {
     struct tally t = {0};
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
-        t.answered += c->state == REPLI_CONTACT_ANSWERED;
+        t.responded += c->state == REPLI_CONTACT_RESPONDED;
         t.pending += c->state == REPLI_CONTACT_PENDING;
-        t.pages += c->state == REPLI_CONTACT_ANSWERED && c->has_page;
-        t.page_pending += c->state == REPLI_CONTACT_PENDING && !c->asked_digest;
+        t.pages += c->state == REPLI_CONTACT_RESPONDED && c->has_page;
+        t.page_pending += c->state == REPLI_CONTACT_PENDING && !c->digest_requested;
     }
     return t;
 }
@@ -301,7 +301,7 @@ static struct tally count(const struct repli_fetch *f)
 static void finish(struct repli_fetch *f, int rc)
 {
     struct tally t = count(f);
-    f->received = t.answered;
+    f->received = t.responded;
     f->rc = rc;
     repli_fetch_stop(f);
     f->done(f); /* may release or restart the fetch */
@@ -320,7 +320,7 @@ static void finish_with_timeout(struct repli_fetch *f)
     base_err_set(&f->err, BASE_E_TIMEOUT, "%s - received only %u responses of %u.",
                  f->phase == REPLI_FETCH_REPAIR ? "Operation timed out (read repair)"
                                                 : "Operation timed out",
-                 t.answered, f->required);
+                 t.responded, f->required);
     finish(f, BASE_E_TIMEOUT);
 }
 
@@ -368,7 +368,7 @@ static void request_pages(struct repli_fetch *f, bool all, bool resend_pending)
             c->rc = BASE_E_TIMEOUT;
             if (resend_pending)
                 send_request(c, false);
-        } else if (c->state == REPLI_CONTACT_ANSWERED && (all || !c->has_page)) {
+        } else if (c->state == REPLI_CONTACT_RESPONDED && (all || !c->has_page)) {
             send_request(c, false);
         }
     }
@@ -447,7 +447,7 @@ static void begin_read_by_keys(struct repli_fetch *f)
 
 /* Read repair. */
 
-static void repair_answered(struct repli_contact *c, int rc, const char *text)
+static void on_repair_response(struct repli_contact *c, int rc, const char *text)
 {
     c->repair_count = 0;
     c->repair_failed = rc != BASE_OK;
@@ -461,7 +461,7 @@ static void repair_done(struct repl *repl, struct repli_call *call, int rc,
     struct repli_contact *c = BASE_CONTAINER(call, struct repli_contact, call);
     char words[512];
     (void)repl;
-    repair_answered(c, rc, copy_error_text(reply, rc, words, sizeof words));
+    on_repair_response(c, rc, copy_error_text(reply, rc, words, sizeof words));
     fetch_step(c->fetch);
 }
 
@@ -469,7 +469,7 @@ static void repair_written(struct repl *repl, struct repli_contact *c, int rc, c
 {
     (void)repl;
     c->local_write = NULL;
-    repair_answered(c, rc, text);
+    on_repair_response(c, rc, text);
     fetch_step(c->fetch);
 }
 
@@ -479,7 +479,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
     uint64_t now = repli_now(repl);
     const struct base_table *table = base_schema_table_by_id(repl->schema, f->table->id);
     if (!table || table->truncated_us != f->request.truncated_us) {
-        repair_answered(c, BASE_OK, ""); /* do not resurrect dropped or truncated data */
+        on_repair_response(c, BASE_OK, ""); /* do not resurrect dropped or truncated data */
         return;
     }
     repl->stats.read_repairs++;
@@ -495,7 +495,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
     int written;
     if (repli_local_write_start(repl, f->table, &c->repair, c->repair_count, repair_written, c,
                                 &c->local_write, &written, &err) == REPL_DONE)
-        repair_answered(c, written, err.text);
+        on_repair_response(c, written, err.text);
 }
 
 static void compare_pages(struct repli_fetch *f)
@@ -526,7 +526,7 @@ static void begin_repair(struct repli_fetch *f)
     f->failure_rank = 0;
     f->again = true;
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
-        c->is_repair_target = c->state == REPLI_CONTACT_ANSWERED;
+        c->is_repair_target = c->state == REPLI_CONTACT_RESPONDED;
         if (c->is_repair_target && c->repair_count)
             send_repair(f, c);
     }
@@ -562,7 +562,7 @@ static bool repair_elsewhere(struct repli_fetch *f)
             return false;
         c->repair_failed = false;
         other->is_repair_target = true;
-        other->state = REPLI_CONTACT_ANSWERED;
+        other->state = REPLI_CONTACT_RESPONDED;
         if (repli_repair_all(f, other, &f->err) != BASE_OK)
             return false;
         if (other->repair_count)
@@ -578,7 +578,7 @@ static bool repair_elsewhere(struct repli_fetch *f)
 static void step_repair(struct repli_fetch *f)
 {
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
-        if (c->state == REPLI_CONTACT_ANSWERED && c->repair_count)
+        if (c->state == REPLI_CONTACT_RESPONDED && c->repair_count)
             return; /* a repair is still in flight */
     }
     if (f->failure_rank > 0 && f->failure_rc != BASE_E_STALE && repair_elsewhere(f))
@@ -605,17 +605,17 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
         finish_with_timeout(f);
         return;
     }
-    if (f->by_row_keys && t->answered + t->pending <
+    if (f->by_row_keys && t->responded + t->pending <
                               /* A replica that did not contribute to the key list may have further
                              * matching rows. */
                               f->required) {
         begin_unfiltered(f);
         return;
     }
-    while (t->answered + t->pending < f->required || (!full && t->pages + t->page_pending == 0)) {
+    while (t->responded + t->pending < f->required || (!full && t->pages + t->page_pending == 0)) {
         bool page = full || t->pages + t->page_pending == 0;
         if (!send_to_next(f, !page)) {
-            if (t->pending == 0 || t->answered + t->pending < f->required)
+            if (t->pending == 0 || t->responded + t->pending < f->required)
                 give_up(f);
             return;
         }
@@ -634,7 +634,7 @@ static void step_compare(struct repli_fetch *f)
     struct tally t = count(f);
     if (t.pending)
         return;
-    if (t.answered < f->required) {
+    if (t.responded < f->required) {
         give_up(f);
         return;
     }
@@ -648,7 +648,7 @@ static void step_requests(struct repli_fetch *f)
 {
     struct tally t = count(f);
     bool full = f->phase != REPLI_FETCH_FIRST;
-    if ((full ? t.pages : t.answered) < f->required || t.pages == 0) {
+    if ((full ? t.pages : t.responded) < f->required || t.pages == 0) {
         contact_more_replicas(f, &t);
         return;
     }
@@ -662,7 +662,7 @@ static void step_requests(struct repli_fetch *f)
         return;
     }
     struct repli_contact *page = f->contacts;
-    while (page->state != REPLI_CONTACT_ANSWERED || !page->has_page)
+    while (page->state != REPLI_CONTACT_RESPONDED || !page->has_page)
         page = page->next;
     if (repli_pages_equal(f, page))
         finish_with_page(f, &page->page, page->end);

@@ -12,99 +12,99 @@
 #define RETRY_MAX_NS UINT64_C(5000000000)
 #define WARN_AFTER_TRIES 6u /* failures before a warning is logged (a few seconds) */
 
-static void start_next_read(struct repli_keyspace_scan *walk);
+static void start_next_read(struct repli_keyspace_scan *scan);
 
-static void end_read(struct repli_keyspace_scan *walk)
+static void end_read(struct repli_keyspace_scan *scan)
 {
-    if (walk->is_open)
-        repl_read_close(walk->repl, &walk->read);
-    walk->is_open = false;
-    if (walk->schema)
-        base_schema_release(walk->schema);
-    walk->schema = NULL;
-    walk->table = NULL;
+    if (scan->is_open)
+        repl_read_close(scan->repl, &scan->read);
+    scan->is_open = false;
+    if (scan->schema)
+        base_schema_release(scan->schema);
+    scan->schema = NULL;
+    scan->table = NULL;
 }
 
-void repli_keyspace_scan_close(struct repli_keyspace_scan *walk)
+void repli_keyspace_scan_close(struct repli_keyspace_scan *scan)
 {
-    end_read(walk);
-    if (walk->repl)
-        repli_timer_disarm(walk->repl, &walk->timer);
+    end_read(scan);
+    if (scan->repl)
+        repli_timer_disarm(scan->repl, &scan->timer);
 }
 
 static void retry_fired(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_keyspace_scan *walk = BASE_CONTAINER(timer, struct repli_keyspace_scan, timer);
+    struct repli_keyspace_scan *scan = BASE_CONTAINER(timer, struct repli_keyspace_scan, timer);
     (void)repl;
-    if (walk->paused)
-        walk->paused(walk, walk->failure);
+    if (scan->paused)
+        scan->paused(scan, scan->failure);
     else
-        start_next_read(walk);
+        start_next_read(scan);
 }
 
-void repli_keyspace_scan_resume(struct repli_keyspace_scan *walk)
+void repli_keyspace_scan_resume(struct repli_keyspace_scan *scan)
 {
-    start_next_read(walk);
+    start_next_read(scan);
 }
 
-void repli_keyspace_scan_skip(struct repli_keyspace_scan *walk, int64_t upto)
+void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto)
 {
-    walk->retry_ns = 0;
-    walk->tries = 0;
-    walk->table_after = upto;
-    walk->in_table = upto < walk->upto;
-    start_next_read(walk);
+    scan->retry_ns = 0;
+    scan->tries = 0;
+    scan->table_after = upto;
+    scan->in_table = upto < scan->upto;
+    start_next_read(scan);
 }
 
-void repli_keyspace_scan_retry(struct repli_keyspace_scan *walk, int rc, const char *text)
+void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const char *text)
 {
-    base_trace(walk->repl->ports.log, "scan of keyspace %.*s: %s: %s",
-               BASE_SLICE_ARG(walk->keyspace), base_err_words(rc), text);
-    end_read(walk);
-    walk->failure = rc;
+    base_trace(scan->repl->ports.log, "scan of keyspace %.*s: %s: %s",
+               BASE_SLICE_ARG(scan->keyspace), base_err_words(rc), text);
+    end_read(scan);
+    scan->failure = rc;
     /* BUSY does not count as an attempt, because a healing replica will eventually succeed or fail
      * with another error. */
-    walk->tries += rc != BASE_E_BUSY;
-    if (rc != BASE_E_BUSY && walk->tries == WARN_AFTER_TRIES && walk->tries_max == 0)
-        base_logf(walk->repl->ports.log, BASE_LOG_WARN,
+    scan->tries += rc != BASE_E_BUSY;
+    if (rc != BASE_E_BUSY && scan->tries == WARN_AFTER_TRIES && scan->tries_max == 0)
+        base_logf(scan->repl->ports.log, BASE_LOG_WARN,
                   "cannot fetch keyspace %.*s from its replicas, retrying: %s",
-                  BASE_SLICE_ARG(walk->keyspace), text);
-    if (rc != BASE_E_BUSY && walk->tries == walk->tries_max) {
-        walk->ended(walk, rc);
+                  BASE_SLICE_ARG(scan->keyspace), text);
+    if (rc != BASE_E_BUSY && scan->tries == scan->tries_max) {
+        scan->ended(scan, rc);
         return;
     }
-    uint64_t wait = walk->retry_ns ? walk->retry_ns : RETRY_NS;
-    walk->timer.fired = retry_fired;
-    repli_timer_arm_after(walk->repl, &walk->timer, wait);
-    walk->retry_ns = wait * 2 < RETRY_MAX_NS ? wait * 2 : RETRY_MAX_NS;
+    uint64_t wait = scan->retry_ns ? scan->retry_ns : RETRY_NS;
+    scan->timer.fired = retry_fired;
+    repli_timer_arm_after(scan->repl, &scan->timer, wait);
+    scan->retry_ns = wait * 2 < RETRY_MAX_NS ? wait * 2 : RETRY_MAX_NS;
 }
 
 static void page_done(struct repl_read *read)
 {
-    struct repli_keyspace_scan *walk = read->ctx;
+    struct repli_keyspace_scan *scan = read->ctx;
     if (read->outcome.rc == BASE_OK)
-        walk->page(walk);
+        scan->page(scan);
     else
-        repli_keyspace_scan_retry(walk, read->outcome.rc, read->outcome.err.text);
+        repli_keyspace_scan_retry(scan, read->outcome.rc, read->outcome.err.text);
 }
 
-static bool is_wanted(const struct repli_keyspace_scan *walk, struct base_uuid id)
+static bool is_wanted(const struct repli_keyspace_scan *scan, struct base_uuid id)
 {
     size_t i = 0;
-    while (i < walk->table_count && !base_uuid_equal(walk->tables[i], id))
+    while (i < scan->table_count && !base_uuid_equal(scan->tables[i], id))
         i++;
-    return !walk->tables || i < walk->table_count;
+    return !scan->tables || i < scan->table_count;
 }
 
 /* Returns the wanted table with the smallest id greater than `table_id`, or NULL if there is
  * none. */
-static const struct base_table *next_table(const struct repli_keyspace_scan *walk)
+static const struct base_table *next_table(const struct repli_keyspace_scan *scan)
 {
-    const struct base_schema *schema = walk->repl->schema;
+    const struct base_schema *schema = scan->repl->schema;
     for (size_t i = 0; i < schema->table_count; i++) {
         const struct base_table *table = schema->tables_by_id[i];
-        if (base_slice_equal(table->keyspace, walk->keyspace) && is_wanted(walk, table->id) &&
-            memcmp(table->id.b, walk->table_id.b, sizeof table->id.b) > 0)
+        if (base_slice_equal(table->keyspace, scan->keyspace) && is_wanted(scan, table->id) &&
+            memcmp(table->id.b, scan->table_id.b, sizeof table->id.b) > 0)
             return table;
     }
     return NULL;
@@ -112,54 +112,54 @@ static const struct base_table *next_table(const struct repli_keyspace_scan *wal
 
 /* Starts a read of the rest of the current table, or of the next table. Ends the scan if none is
  * left. */
-static void start_next_read(struct repli_keyspace_scan *walk)
+static void start_next_read(struct repli_keyspace_scan *scan)
 {
-    struct repl *repl = walk->repl;
+    struct repl *repl = scan->repl;
     const struct base_table *table =
-        walk->in_table ? base_schema_table_by_id(repl->schema, walk->table_id) : NULL;
+        scan->in_table ? base_schema_table_by_id(repl->schema, scan->table_id) : NULL;
     if (!table) {
-        table = next_table(walk);
-        walk->table_after = walk->after;
+        table = next_table(scan);
+        scan->table_after = scan->after;
     }
-    walk->in_table = table;
+    scan->in_table = table;
     if (!table) {
-        walk->ended(walk, BASE_OK);
+        scan->ended(scan, BASE_OK);
         return;
     }
-    walk->schema = base_schema_acquire(repl->schema);
-    walk->table = table;
-    walk->table_id = table->id;
-    walk->cmd = BASE_READ_INIT;
-    walk->cmd.table_id = table->id;
-    walk->cmd.token_after = walk->table_after;
-    walk->cmd.token_upto = walk->upto;
-    walk->cmd.slices = base_slices_all;
-    walk->cmd.now_s = repli_now_s(repl);
-    walk->read =
-        (struct repl_read){.cmd = &walk->cmd, .table = table, .done = page_done, .ctx = walk};
-    walk->prepare(walk);
-    walk->is_open = true;
-    repl_read_start(repl, &walk->read);
+    scan->schema = base_schema_acquire(repl->schema);
+    scan->table = table;
+    scan->table_id = table->id;
+    scan->cmd = BASE_READ_INIT;
+    scan->cmd.table_id = table->id;
+    scan->cmd.token_after = scan->table_after;
+    scan->cmd.token_upto = scan->upto;
+    scan->cmd.slices = base_slices_all;
+    scan->cmd.now_s = repli_now_s(repl);
+    scan->read =
+        (struct repl_read){.cmd = &scan->cmd, .table = table, .done = page_done, .ctx = scan};
+    scan->prepare(scan);
+    scan->is_open = true;
+    repl_read_start(repl, &scan->read);
 }
 
-void repli_keyspace_scan_start(struct repli_keyspace_scan *walk)
+void repli_keyspace_scan_start(struct repli_keyspace_scan *scan)
 {
-    walk->table_id = (struct base_uuid){{0}};
-    walk->in_table = false;
-    start_next_read(walk);
+    scan->table_id = (struct base_uuid){{0}};
+    scan->in_table = false;
+    start_next_read(scan);
 }
 
-void repli_keyspace_scan_next(struct repli_keyspace_scan *walk)
+void repli_keyspace_scan_next(struct repli_keyspace_scan *scan)
 {
-    walk->retry_ns = 0;
-    walk->tries = 0;
-    if (walk->read.more) {
+    scan->retry_ns = 0;
+    scan->tries = 0;
+    if (scan->read.more) {
         /* The page's last partition may continue, so a retry must include its token. */
-        walk->table_after = base_token_get(walk->read.end_pkey.data) - 1;
-        repl_read_next(walk->repl, &walk->read);
+        scan->table_after = base_token_get(scan->read.end_pkey.data) - 1;
+        repl_read_next(scan->repl, &scan->read);
     } else {
-        end_read(walk);
-        walk->in_table = false;
-        start_next_read(walk);
+        end_read(scan);
+        scan->in_table = false;
+        start_next_read(scan);
     }
 }

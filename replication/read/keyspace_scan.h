@@ -18,16 +18,16 @@ struct repli_keyspace_scan {
     unsigned tries_max;
     /* Called before each read of a table starts. Must set `read.consistency`, any other options of
      * `read`, and `cmd.size_bytes_max`. */
-    void (*prepare)(struct repli_keyspace_scan *walk);
+    void (*prepare)(struct repli_keyspace_scan *scan);
     /* Called with a page in `read.page`. The caller continues, in the callback or later, with
      * repli_keyspace_scan_next(), repli_keyspace_scan_retry() or repli_keyspace_scan_close(). */
-    void (*page)(struct repli_keyspace_scan *walk);
+    void (*page)(struct repli_keyspace_scan *scan);
     /* Called with BASE_OK when the scan is complete, or with an error when it has given up;
      * `read.outcome` then has the cause. The callback may close the scan. */
-    void (*ended)(struct repli_keyspace_scan *walk, int rc);
+    void (*ended)(struct repli_keyspace_scan *scan, int rc);
     /* Optional. Called with the error when a retry is due, instead of that retry. The scan then
      * waits for repli_keyspace_scan_resume() or repli_keyspace_scan_skip(). */
-    void (*paused)(struct repli_keyspace_scan *walk, int rc);
+    void (*paused)(struct repli_keyspace_scan *scan, int rc);
     /* Valid between the calls of `prepare` and `ended`. */
     struct base_read cmd;
     struct repl_read read;
@@ -44,18 +44,18 @@ struct repli_keyspace_scan {
     int failure; /* the error of the last attempt */
 };
 /* Starts the scan at the first table. Callbacks may run before this returns. */
-void repli_keyspace_scan_start(struct repli_keyspace_scan *walk);
+void repli_keyspace_scan_start(struct repli_keyspace_scan *scan);
 /* Accepts the current page and requests the next one. */
-void repli_keyspace_scan_next(struct repli_keyspace_scan *walk);
+void repli_keyspace_scan_next(struct repli_keyspace_scan *scan);
 /* Reports that the current page could not be processed, or that reading the next one failed. The
  * scan repeats from that point after a backoff, unless `tries_max` is reached. */
-void repli_keyspace_scan_retry(struct repli_keyspace_scan *walk, int rc, const char *text);
+void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const char *text);
 /* Resumes a paused scan where it failed, or starts one that never began. */
-void repli_keyspace_scan_resume(struct repli_keyspace_scan *walk);
+void repli_keyspace_scan_resume(struct repli_keyspace_scan *scan);
 /* Resumes a paused scan after the token `upto` of the table in which it failed. */
-void repli_keyspace_scan_skip(struct repli_keyspace_scan *walk, int64_t upto);
+void repli_keyspace_scan_skip(struct repli_keyspace_scan *scan, int64_t upto);
 /* Cancels the scan and releases its resources. May be called at any time, even if it never
  * started. */
-void repli_keyspace_scan_close(struct repli_keyspace_scan *walk);
+void repli_keyspace_scan_close(struct repli_keyspace_scan *scan);
 
 #endif

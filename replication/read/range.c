@@ -25,7 +25,7 @@
 #define PAGES_MAX 8
 #define OUT_MAX ((size_t)1 << 30)
 
-enum slot_state { SLOT_IDLE, SLOT_ASKED, SLOT_READY };
+enum slot_state { SLOT_IDLE, SLOT_REQUESTED, SLOT_READY };
 
 struct slot {
     struct repli_range *range;
@@ -49,7 +49,7 @@ struct repli_range {
     void (*done)(struct repli_range *range, void *ctx);
     void *ctx;
     struct slot *head;
-    unsigned count, asked;
+    unsigned count, in_flight;
     int64_t next_after; /* tokens after this one are not queued yet */
     bool cut_all;
     bool keeps_apart; /* a replica was fenced, so adjacent ranges are no longer combined */
@@ -285,9 +285,9 @@ static void slot_done(struct repli_fetch *f)
 {
     struct slot *slot = f->ctx;
     struct repli_range *range = slot->range;
-    BASE_ASSERT(slot->state == SLOT_ASKED && range->asked > 0);
+    BASE_ASSERT(slot->state == SLOT_REQUESTED && range->in_flight > 0);
     range->choice = f->choice;
-    range->asked--;
+    range->in_flight--;
     slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
     if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_apart) {
         /* Combining ranges may have left no substitute for the fenced replica. Plan the slot
@@ -374,9 +374,9 @@ static int start_slot_fetch(struct slot *slot)
     f->repair_bytes = range->read->repair_bytes;
     f->done = slot_done;
     f->ctx = slot;
-    slot->state = SLOT_ASKED;
+    slot->state = SLOT_REQUESTED;
     slot->is_apart = range->keeps_apart;
-    range->asked++;
+    range->in_flight++;
     repli_fetch_start(f);
     return BASE_OK;
 }
@@ -510,14 +510,14 @@ static void emit_head_slot(struct repli_range *range)
 static bool has_fetch_budget(const struct repli_range *range)
 {
     uint64_t page = range->repl->config.page_size_bytes, each = page, bytes = 0;
-    if (range->asked == 0)
+    if (range->in_flight == 0)
         return true;
     if (range->subranges_done)
         each = range->bytes_seen / range->subranges_done + 4096;
     for (const struct slot *slot = range->head; slot; slot = slot->next)
-        bytes += slot->state == SLOT_READY   ? slot->fetch->page.len
-                 : slot->state == SLOT_ASKED ? each
-                                             : 0;
+        bytes += slot->state == SLOT_READY       ? slot->fetch->page.len
+                 : slot->state == SLOT_REQUESTED ? each
+                                                 : 0;
     return bytes + each <= PAGES_MAX * page;
 }
 

@@ -35,7 +35,7 @@ bool repli_compare_begin(struct repli_fetch *f, const struct repli_contact *page
         after = base_token_get(r->after_pkey.data);
     if (page->end.more)
         upto = base_token_get(page->end.pkey.data);
-    f->asked = *r;
+    f->original_request = *r;
     f->compared_bytes = page->page.len;
     return f->compared_bytes > f->repair_bytes && request_subranges(f, after, upto);
 }
@@ -46,12 +46,12 @@ static uint64_t first_difference(const struct repli_fetch *f)
     enum { SUM = sizeof(uint64_t) };
     const struct repli_contact *first = f->contacts;
     uint64_t i = 0;
-    while (first->state != REPLI_CONTACT_ANSWERED)
+    while (first->state != REPLI_CONTACT_RESPONDED)
         first = first->next;
     for (; i < BASE_PAGE_SUBRANGES; i++)
         for (const struct repli_contact *c = first->next; c; c = c->next)
-            if (c->state == REPLI_CONTACT_ANSWERED &&
-                memcmp(c->sums + i * SUM, first->sums + i * SUM, SUM) != 0)
+            if (c->state == REPLI_CONTACT_RESPONDED &&
+                memcmp(c->digests + i * SUM, first->digests + i * SUM, SUM) != 0)
                 return i;
     return i;
 }
@@ -65,7 +65,7 @@ bool repli_compare_next(struct repli_fetch *f)
     /* The replicas have converged, or two partitions share a token. Restore the original
      * request. */
     if (i == BASE_PAGE_SUBRANGES) {
-        f->request = f->asked;
+        f->request = f->original_request;
         f->equal_bytes = 0;
         f->narrowed = false;
         return false;
@@ -87,7 +87,7 @@ bool repli_compare_next(struct repli_fetch *f)
 void repli_compare_end(struct repli_fetch *f)
 {
     int64_t upto = f->request.cmd.token_upto;
-    if (!f->narrowed || f->end.more || upto == f->asked.cmd.token_upto)
+    if (!f->narrowed || f->end.more || upto == f->original_request.cmd.token_upto)
         return;
     memset(f->edge, 0, sizeof f->edge); /* the smallest key of the last token */
     base_token_put(f->edge, upto);

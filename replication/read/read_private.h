@@ -63,10 +63,10 @@ struct repli_replica_read {
  * has its `rc` and `page`, or *out is NULL because memory is exhausted. Otherwise `done` is called
  * from a later event. The caller releases the read with repli_replica_read_put(), or cancels it
  * with repli_replica_read_cancel(). */
-enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
-                                          void (*done)(struct repl *repl,
-                                                       struct repli_replica_read *r),
-                                          void *ctx, struct repli_replica_read **out);
+enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
+                                            void (*done)(struct repl *repl,
+                                                         struct repli_replica_read *r),
+                                            void *ctx, struct repli_replica_read **out);
 /* Returns a finished read to the free list. */
 void repli_replica_read_put(struct repl *repl, struct repli_replica_read *r);
 /* Cancels a pending read. `done` is not called, and the read releases itself when it finishes. */
@@ -79,7 +79,7 @@ void repli_replica_copies_drop(struct repl *repl); /* drops the deferred COPY re
 /* A fetch reads one page from one set of replicas (fetch.c). A contact is its state for one
  * replica. */
 
-enum repli_contact_state { REPLI_CONTACT_PENDING, REPLI_CONTACT_ANSWERED, REPLI_CONTACT_FAILED };
+enum repli_contact_state { REPLI_CONTACT_PENDING, REPLI_CONTACT_RESPONDED, REPLI_CONTACT_FAILED };
 
 struct repli_contact {
     struct repli_fetch *fetch;
@@ -89,14 +89,15 @@ struct repli_contact {
     struct repli_call call;
     struct repli_replica_read *local; /* the pending read of the local replica */
     uint64_t sent_ns;
-    bool asked_digest;
+    bool digest_requested;
     enum repli_contact_state state;
     int rc;
     bool has_page, has_digest;
     struct base_buf page;
     struct base_page_end end;
     uint8_t digest[BASE_PAGE_DIGEST_LEN];
-    uint8_t sums[BASE_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
+    uint8_t
+        digests[BASE_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
     struct base_buf repair; /* encoded mutations that the replica lacks */
     size_t repair_count;
     bool is_repair_target; /* its page was merged, or it takes a repair for another replica */
@@ -167,9 +168,9 @@ struct repli_fetch {
     size_t row_keys_end_pkey_len;
     bool by_row_keys, row_keys_more; /* reading `row_keys`; more data follows `row_keys_end` */
     struct base_buf merged;
-    /* Repair only. The request was narrowed to fewer tokens than the original, `asked`. */
+    /* Repair only. The request was narrowed to fewer tokens than the original, `original_request`. */
     bool narrowed;
-    struct base_command asked;
+    struct base_command original_request;
     uint64_t compared_bytes;
     uint8_t edge[10];
     struct repli_timer timer, speculation;
@@ -232,9 +233,9 @@ BASE_MUST int repli_select_replica_filters(struct repli_fetch *fetch);
 bool repli_needs_index_choice(const struct repli_fetch *fetch);
 /* Encodes into `body` a request for the match count of each filter that has an index. */
 BASE_MUST int repli_index_choice_encode_request(struct repli_fetch *fetch);
-/* Sets fetch->choice to the filter with the fewest matches in `answer`. If `answer` is NULL, the
+/* Sets fetch->choice to the filter with the fewest matches in `response`. If `response` is NULL, the
  * default filter is chosen. */
-void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *answer);
+void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *response);
 /* Returns whether the replicas evaluate all of the command's filters. The result is an estimate,
  * used to decide how many rows to request. */
 bool repli_can_push_all_filters(const struct base_table *table, const struct base_read *cmd,
@@ -270,7 +271,7 @@ struct repli_local_write;
 /* Writes the `count` mutations in `group` to the local store, taking ownership of the bytes. If it
  * returns REPL_DONE, the result is in *rc and `err`. If it returns REPL_PENDING, `done` receives
  * the result unless *out is passed to repli_local_write_detach() first. */
-enum repl_answer repli_local_write_start(
+enum repl_progress repli_local_write_start(
     struct repl *repl, const struct base_table *table, struct base_buf *group, size_t count,
     void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text),
     struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err);
@@ -316,7 +317,7 @@ struct repli_reads {
     struct repl_inbound *deferred_copies;
     uint64_t copies_from_ns; /* throttle: no COPY is served before this time */
     struct repli_timer copies_timer;
-    uint64_t heard_epoch; /* the greatest epoch that any peer has reported */
+    uint64_t peer_epoch; /* the greatest epoch that any peer has reported */
 };
 /* Looks up the table's placement and the requirements of the consistency level in the current
  * metadata snapshot. Returns STALE, INVALID, UNAVAILABLE (if the keyspace has no placement) or

@@ -40,9 +40,9 @@ static bool cell_same(const struct base_cell *a, const struct base_cell *b)
 }
 
 static int put_lacking_cells(struct base_row_builder *b, const struct base_row *merged,
-                             const struct base_row *theirs, bool *any)
+                             const struct base_row *replica_version, bool *any)
 {
-    struct base_cells in = base_cells_begin(merged), has = base_cells_begin(theirs);
+    struct base_cells in = base_cells_begin(merged), has = base_cells_begin(replica_version);
     struct base_cell cell, other;
     int more, more_other = base_cells_next(&has, &other);
     while ((more = base_cells_next(&in, &cell)) > 0) {
@@ -71,17 +71,18 @@ static bool has_view_liveness_cell(const struct base_row *row)
     return base_cells_next(&cells, &first) > 0 && first.column == BASE_COLUMN_VIEW_LIVENESS;
 }
 
-/* Appends a row with the parts of `merged` that `theirs` (which may be empty) lacks. Appends
+/* Appends a row with the parts of `merged` that `replica_version` (which may be empty) lacks. Appends
  * nothing if there are none. */
-static int put_lacking_row(struct base_slice merged, struct base_slice theirs, struct base_buf *out)
+static int put_lacking_row(struct base_slice merged, struct base_slice replica_version,
+                           struct base_buf *out)
 {
     struct base_row row, has;
     size_t start = out->len;
-    if (!merged.len || base_slice_equal(merged, theirs))
+    if (!merged.len || base_slice_equal(merged, replica_version))
         return BASE_OK;
-    if (!theirs.len)
+    if (!replica_version.len)
         return base_buf_put_slice(out, merged);
-    if (!base_row_decode(merged, &row) || !base_row_decode(theirs, &has))
+    if (!base_row_decode(merged, &row) || !base_row_decode(replica_version, &has))
         return BASE_E_CORRUPT;
     if (!base_slice_equal(row.originals, has.originals))
         return base_buf_put_slice(out, merged);
@@ -126,12 +127,12 @@ struct part {
 struct difference {
     struct base_uuid table_id;
     bool reversed;
-    struct side merged, theirs;
-    bool there;              /* `theirs` has the current partition */
+    struct side merged, replica_version;
+    bool there;              /* `replica_version` has the current partition */
     struct base_arena arena; /* holds copies of keys */
     /* Arrays of struct base_range_deletion and of struct part, and the encoded rows. */
     struct base_buf ranges, parts, rows;
-    /* The range tombstone that `theirs` lacks at the current position, and the key where that
+    /* The range tombstone that `replica_version` lacks at the current position, and the key where that
      * began. */
     struct base_deletion lack;
     struct base_slice since;
@@ -148,13 +149,13 @@ static int advance(struct difference *d, struct side *side)
     return side->source->ops->next(side->source, &side->item, d->err);
 }
 
-/* Updates the range tombstone that `theirs` lacks, after either side has passed a marker at `at`.
+/* Updates the range tombstone that `replica_version` lacks, after either side has passed a marker at `at`.
  * Records the previous one if it ends here. */
 static int track_missing_tombstone(struct difference *d, struct base_slice at)
 {
-    struct base_deletion has = d->there
-                                   ? base_deletion_max(d->theirs.partition.deletion, d->theirs.open)
-                                   : BASE_DELETION_NONE;
+    struct base_deletion has =
+        d->there ? base_deletion_max(d->replica_version.partition.deletion, d->replica_version.open)
+                 : BASE_DELETION_NONE;
     struct base_deletion lack =
         supersedes(d->merged.open, has) ? d->merged.open : BASE_DELETION_NONE;
     if (base_deletion_equal(lack, d->lack))
@@ -172,10 +173,10 @@ static int track_missing_tombstone(struct difference *d, struct base_slice at)
 }
 
 static int note_row(struct difference *d, struct base_slice ckey, struct base_slice merged,
-                    struct base_slice theirs)
+                    struct base_slice replica_version)
 {
     size_t at = d->rows.len;
-    int rc = put_lacking_row(merged, theirs, &d->rows);
+    int rc = put_lacking_row(merged, replica_version, &d->rows);
     if (rc != BASE_OK || d->rows.len == at)
         return rc;
     struct part part = {.at = at, .len = d->rows.len - at};
@@ -189,10 +190,10 @@ static void pass_marker(struct difference *d, struct side *side)
 }
 
 /* Iterates over both sides of a partition in step, recording the rows and range tombstones that
- * `theirs` lacks. */
+ * `replica_version` lacks. */
 static int walk_items(struct difference *d)
 {
-    struct side *m = &d->merged, *t = &d->theirs;
+    struct side *m = &d->merged, *t = &d->replica_version;
     int rc = advance(d, m);
     if (rc == BASE_OK && d->there)
         rc = advance(d, t);
@@ -243,19 +244,19 @@ static int put_partition(struct difference *d, struct base_deletion deletion,
                              ranges, range_count, rows, n);
 }
 
-/* Appends the mutation that `theirs` lacks for the current partition of `merged`, if any. */
+/* Appends the mutation that `replica_version` lacks for the current partition of `merged`, if any. */
 static int diff_partition(struct difference *d, struct base_buf *out, size_t *count)
 {
     const struct base_partition none = {.deletion = BASE_DELETION_NONE};
     const struct base_partition *m = &d->merged.partition,
-                                *t = d->there ? &d->theirs.partition : &none;
+                                *t = d->there ? &d->replica_version.partition : &none;
     struct base_buf static_row;
     base_buf_init(&static_row, DIFFERENCE_MAX);
     base_arena_reset(&d->arena);
     base_buf_reset(&d->ranges);
     base_buf_reset(&d->parts);
     base_buf_reset(&d->rows);
-    d->lack = d->merged.open = d->theirs.open = BASE_DELETION_NONE;
+    d->lack = d->merged.open = d->replica_version.open = BASE_DELETION_NONE;
     int rc = put_lacking_row(m->static_row, t->static_row, &static_row);
     if (rc == BASE_OK)
         rc = walk_items(d);
@@ -268,20 +269,20 @@ static int diff_partition(struct difference *d, struct base_buf *out, size_t *co
 }
 
 int repli_repair_difference(struct base_uuid table_id, bool reversed, struct base_source *merged,
-                            struct base_source *theirs, struct base_buf *out, size_t *count,
-                            struct base_err *err)
+                            struct base_source *replica_version, struct base_buf *out,
+                            size_t *count, struct base_err *err)
 {
     struct difference d = {.table_id = table_id,
                            .reversed = reversed,
                            .merged = {.source = merged},
-                           .theirs = {.source = theirs},
+                           .replica_version = {.source = replica_version},
                            .err = err};
     base_arena_init(&d.arena);
     base_buf_init(&d.ranges, DIFFERENCE_MAX);
     base_buf_init(&d.parts, DIFFERENCE_MAX);
     base_buf_init(&d.rows, DIFFERENCE_MAX);
     *count = 0;
-    struct side *m = &d.merged, *t = &d.theirs;
+    struct side *m = &d.merged, *t = &d.replica_version;
     int rc = t->source->ops->partition(t->source, &t->partition, err);
     while (rc == BASE_OK &&
            (rc = m->source->ops->partition(m->source, &m->partition, err)) == BASE_OK &&
@@ -324,7 +325,7 @@ int repli_repair_all(struct repli_fetch *f, struct repli_contact *c, struct base
 
 static bool has_page(const struct repli_contact *c)
 {
-    return c->state == REPLI_CONTACT_ANSWERED && c->has_page;
+    return c->state == REPLI_CONTACT_RESPONDED && c->has_page;
 }
 
 /* See invariant 1. */
@@ -406,17 +407,17 @@ static int write_merged(struct repli_fetch *f, struct base_source *source,
 static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, struct base_err *err)
 {
     bool reversed = f->request.cmd.reversed;
-    struct base_source *merged, *theirs;
+    struct base_source *merged, *replica_version;
     int rc = base_page_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_source(base_buf_view(&c->page), reversed, &f->end, &theirs, err);
+    rc = base_page_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
     if (rc != BASE_OK) {
         merged->ops->close(merged);
         return rc;
     }
     base_buf_reset(&c->repair);
-    return repli_repair_difference(f->table->id, reversed, merged, theirs, &c->repair,
+    return repli_repair_difference(f->table->id, reversed, merged, replica_version, &c->repair,
                                    &c->repair_count, err);
 }
 
@@ -487,7 +488,7 @@ static void local_written(struct repl_store_op *op)
         done(repl, contact, rc, err.text);
 }
 
-enum repl_answer repli_local_write_start(
+enum repl_progress repli_local_write_start(
     struct repl *repl, const struct base_table *table, struct base_buf *group, size_t count,
     void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text),
     struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err)
@@ -529,7 +530,7 @@ enum repl_answer repli_local_write_start(
 bool repli_pages_equal(struct repli_fetch *f, struct repli_contact *page)
 {
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
-        if (c == page || c->state != REPLI_CONTACT_ANSWERED)
+        if (c == page || c->state != REPLI_CONTACT_RESPONDED)
             continue;
         if (!page->has_digest) {
             base_page_digest(base_buf_view(&page->page), page->digest);

@@ -158,12 +158,12 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
 static int write_subrange_digests(struct repli_replica_read *r, struct base_err *err)
 {
     const struct base_read *cmd = &r->request.cmd;
-    uint64_t sums[BASE_PAGE_SUBRANGES];
+    uint64_t digests[BASE_PAGE_SUBRANGES];
     int rc = BASE_OK;
-    base_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto, sums);
+    base_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto, digests);
     base_buf_reset(&r->page);
     for (size_t i = 0; i < BASE_PAGE_SUBRANGES && rc == BASE_OK; i++)
-        rc = base_buf_put_le64(&r->page, sums[i]);
+        rc = base_buf_put_le64(&r->page, digests[i]);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "read");
 }
 
@@ -248,7 +248,7 @@ static void take_store_result(struct repli_replica_read *r)
         r->rc = r->err.code = BASE_E_BUSY;
 }
 
-/* Counts index matches instead of reading a page. Returns the same as go_on(). */
+/* Counts index matches instead of reading a page. Returns the same as continue_read(). */
 static bool continue_counting(struct repli_replica_read *r)
 {
     size_t count = r->request.index_count;
@@ -278,7 +278,7 @@ static bool continue_counting(struct repli_replica_read *r)
 
 /* Submits the remaining store operations. Returns false if one is pending, and true if the read has
  * finished with its result in `rc`. */
-static bool go_on(struct repli_replica_read *r)
+static bool continue_read(struct repli_replica_read *r)
 {
     if (r->counts)
         return continue_counting(r);
@@ -350,13 +350,13 @@ static void store_done(struct repl_store_op *op)
     bool wanted = r->in || r->done;
     if (!wanted)
         repli_replica_read_put(repl, r);
-    else if (go_on(r))
+    else if (continue_read(r))
         deliver_result(repl, r);
 }
 
 static void paxos_wait_done(struct repl *repl, struct repli_wait *wait);
 
-/* Starts the read unless it has to wait for Paxos (invariant 5). Returns the same as go_on(). */
+/* Starts the read unless it has to wait for Paxos (invariant 5). Returns the same as continue_read(). */
 static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
 {
     r->wait = (struct repli_wait){.resume = paxos_wait_done};
@@ -371,7 +371,7 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r)
     if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
         repl->decisions->read_waits(repl, &r->request.cmd, &r->wait))
         return false;
-    return go_on(r);
+    return continue_read(r);
 }
 
 static void paxos_wait_done(struct repl *repl, struct repli_wait *wait)
@@ -429,10 +429,10 @@ static int read_start(struct repl *repl, struct repli_replica_read *r, struct ba
     return rc;
 }
 
-enum repl_answer repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
-                                          void (*done)(struct repl *repl,
-                                                       struct repli_replica_read *r),
-                                          void *ctx, struct repli_replica_read **out)
+enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice body, bool salvage,
+                                            void (*done)(struct repl *repl,
+                                                         struct repli_replica_read *r),
+                                            void *ctx, struct repli_replica_read **out)
 {
     struct repli_replica_read *r = *out = read_new(repl);
     if (!r)

@@ -31,17 +31,17 @@ static void retry_report(struct repl *repl, struct repli_timer *timer);
 /* Proposes RING_CHANGE_REPAIRED, once the data directory has durably recorded the repair. */
 static void report_repair(struct repl *repl)
 {
-    struct repli_repairs *part = repl->repairs;
-    if (!repli_old_copy_record_repair(repl, part->began_s + LATE_S)) {
-        part->due.fired = retry_report;
-        repli_timer_arm_after(repl, &part->due, REPORT_RETRY_NS);
+    struct repli_repairs *subsystem = repl->repairs;
+    if (!repli_old_copy_record_repair(repl, subsystem->began_s + LATE_S)) {
+        subsystem->due.fired = retry_report;
+        repli_timer_arm_after(repl, &subsystem->due, REPORT_RETRY_NS);
         return;
     }
-    repli_topology_propose(repl, &part->repaired,
+    repli_topology_propose(repl, &subsystem->repaired,
                            &(struct ring_change){.kind = RING_CHANGE_REPAIRED,
                                                  .host_id = repl->config.host_id,
-                                                 .repaired_s = part->began_s,
-                                                 .since = part->since});
+                                                 .repaired_s = subsystem->began_s,
+                                                 .since = subsystem->since});
 }
 
 static void retry_report(struct repl *repl, struct repli_timer *timer)
@@ -54,18 +54,18 @@ static void retry_report(struct repl *repl, struct repli_timer *timer)
 static void on_report_decided(struct repl *repl, struct repli_topology *topology,
                               const struct repl_outcome *outcome)
 {
-    struct repli_repairs *part = repl->repairs;
+    struct repli_repairs *subsystem = repl->repairs;
     (void)topology;
     bool no_majority = outcome->rc == BASE_E_UNAVAILABLE || outcome->rc == BASE_E_UNKNOWN ||
                        outcome->rc == BASE_E_TIMEOUT;
     if ((outcome->rc != BASE_E_STALE && !no_majority) || repl->closing) {
-        part->sweeping = false; /* recorded, or invalidated by a change of owners */
+        subsystem->auto_repair_running = false; /* recorded, or invalidated by a change of owners */
         schedule_run(repl);
         return;
     }
     uint64_t wait = no_majority ? MAJORITY_RETRY_NS : REPORT_RETRY_NS;
-    part->due.fired = retry_report;
-    repli_timer_arm_after(repl, &part->due, wait + base_random_u64(repl->ports.random) % wait);
+    subsystem->due.fired = retry_report;
+    repli_timer_arm_after(repl, &subsystem->due, wait + base_random_u64(repl->ports.random) % wait);
 }
 
 /* Formats, for the log, the addresses of the members that block the repair by being down. */
@@ -75,7 +75,7 @@ static void format_down_members(const struct repl *repl, char *out, size_t size)
     *out = 0;
     for (size_t i = 0; i < repl->ring->member_count && len + 1 < size; i++) {
         const struct ring_member *m = &repl->ring->members[i];
-        if (!m->token_count || m->left_out || repl_is_alive(repl, m->host_id))
+        if (!m->token_count || m->excluded || repl_is_alive(repl, m->host_id))
             continue;
         int n =
             snprintf(out + len, size - len, "%s%.*s", len ? ", " : "", BASE_SLICE_ARG(m->address));
@@ -92,7 +92,7 @@ static void on_repair_done(struct repl_repair *repair)
         report_repair(repl);
         return;
     }
-    repl->repairs->sweeping = false;
+    repl->repairs->auto_repair_running = false;
     if (repl->closing)
         return;
     base_logf(repl->ports.log, BASE_LOG_INFO,
@@ -112,12 +112,12 @@ static void on_repair_done(struct repl_repair *repair)
 
 static void start_run(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_repairs *part = repl->repairs;
+    struct repli_repairs *subsystem = repl->repairs;
     (void)timer;
-    part->sweeping = true;
-    part->since = repl_epoch(repl);
-    part->began_s = repli_now_s(repl) - LATE_S;
-    part->sweep = (struct repl_repair){
+    subsystem->auto_repair_running = true;
+    subsystem->since = repl_epoch(repl);
+    subsystem->began_s = repli_now_s(repl) - LATE_S;
+    subsystem->auto_repair = (struct repl_repair){
         .after = INT64_MIN,
         .upto = INT64_MAX,
         .primary = true,
@@ -125,28 +125,29 @@ static void start_run(struct repl *repl, struct repli_timer *timer)
         .done = on_repair_done,
         .ctx = repl,
     };
-    repl_repair_start(repl, &part->sweep);
+    repl_repair_start(repl, &subsystem->auto_repair);
 }
 
 /* Schedules the next run, unless this node is not a normal member or ranges are moving. */
 static void schedule_run(struct repl *repl)
 {
-    struct repli_repairs *part = repl->repairs;
+    struct repli_repairs *subsystem = repl->repairs;
     uint64_t interval = repl->config.repair_interval_ns,
              soon = SOON_NS < interval / 4 ? SOON_NS : interval / 4;
     int self = repli_self(repl);
-    if (part->sweeping || !interval || repl->closing || repl->draining || !repl->started)
+    if (subsystem->auto_repair_running || !interval || repl->closing || repl->draining ||
+        !repl->started)
         return;
     if (self < 0 || repl->ring->members[self].state != RING_MEMBER_NORMAL ||
         !ring_is_stable(repl->ring)) {
-        repli_timer_disarm(repl, &part->due);
+        repli_timer_disarm(repl, &subsystem->due);
         return;
     }
     int64_t age_s = repli_now_s(repl) - LATE_S - repl->ring->members[self].repaired_s;
     uint64_t age = age_s > 0 ? (uint64_t)age_s * S_NS : 0,
              left = age < interval ? interval - age : 0;
-    part->due.fired = start_run;
-    repli_timer_arm_after(repl, &part->due,
+    subsystem->due.fired = start_run;
+    repli_timer_arm_after(repl, &subsystem->due,
                           left + 1 + base_random_u64(repl->ports.random) % (soon + 1));
 }
 
@@ -154,13 +155,13 @@ static void schedule_run(struct repl *repl)
  * already puts load on all members. */
 static void interrupt_run(struct repl *repl, struct repli_timer *timer)
 {
-    struct repl_repair *sweep = &repl->repairs->sweep;
+    struct repl_repair *auto_repair = &repl->repairs->auto_repair;
     (void)timer;
-    if (!sweep->state)
+    if (!auto_repair->state)
         return;
-    sweep->outcome.rc =
-        base_err_set(&sweep->outcome.err, BASE_E_INTERRUPTED, "range ownership is changing");
-    (void)repl_repair_stop(repl, sweep->number);
+    auto_repair->outcome.rc =
+        base_err_set(&auto_repair->outcome.err, BASE_E_INTERRUPTED, "range ownership is changing");
+    (void)repl_repair_stop(repl, auto_repair->number);
 }
 
 /* Lifecycle. */
@@ -172,11 +173,12 @@ void repli_auto_repair_open(struct repl *repl)
 
 void repli_auto_repair_on_epoch(struct repl *repl)
 {
-    struct repli_repairs *part = repl->repairs;
-    if (part->sweep.state && !ring_is_stable(repl->ring)) {
-        part->due.fired = interrupt_run; /* deferred, because the job may be on the call stack */
-        repli_timer_arm_after(repl, &part->due, 0);
-    } else if (!repli_timer_is_armed(&part->due) || !ring_is_stable(repl->ring)) {
+    struct repli_repairs *subsystem = repl->repairs;
+    if (subsystem->auto_repair.state && !ring_is_stable(repl->ring)) {
+        subsystem->due.fired =
+            interrupt_run; /* deferred, because the job may be on the call stack */
+        repli_timer_arm_after(repl, &subsystem->due, 0);
+    } else if (!repli_timer_is_armed(&subsystem->due) || !ring_is_stable(repl->ring)) {
         schedule_run(repl);
     }
 }

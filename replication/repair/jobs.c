@@ -58,7 +58,7 @@ struct repli_repair_job {
     uint64_t fence; /* ring fence at the start; nothing is marked repaired once it changes */
     struct repli_incremental marks;
     uint64_t reported_ns;
-    struct repli_keyspace_scan walk;
+    struct repli_keyspace_scan scan;
     struct repli_view_check *view_check; /* of the current range, after its scan; or NULL */
     struct repli_timer timer;            /* starts the next range or throttled page */
 };
@@ -193,7 +193,7 @@ static void job_free(struct repli_repair_job *job)
     while (*at != job)
         at = &(*at)->next;
     *at = job->next;
-    repli_keyspace_scan_close(&job->walk);
+    repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
     repli_timer_disarm(job->repl, &job->timer);
     repli_incremental_close(&job->marks);
@@ -348,20 +348,20 @@ static void end_part(void *ctx, int rc, const char *text)
 static void next_page(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    repli_keyspace_scan_next(&BASE_CONTAINER(timer, struct repli_repair_job, timer)->walk);
+    repli_keyspace_scan_next(&BASE_CONTAINER(timer, struct repli_repair_job, timer)->scan);
 }
 
-static void page_compared(struct repli_keyspace_scan *walk)
+static void page_compared(struct repli_keyspace_scan *scan)
 {
-    struct repli_repair_job *job = BASE_CONTAINER(walk, struct repli_repair_job, walk);
+    struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     struct repl_repair *repair = job->repair;
-    uint64_t equal = walk->read.outcome.equal_bytes, bytes = walk->read.page.len + equal,
-             repaired = walk->read.outcome.repaired, *repair_size = &walk->read.repair_bytes,
-             *page = &walk->cmd.size_bytes_max;
+    uint64_t equal = scan->read.outcome.equal_bytes, bytes = scan->read.page.len + equal,
+             repaired = scan->read.outcome.repaired, *repair_size = &scan->read.repair_bytes,
+             *page = &scan->cmd.size_bytes_max;
     repair->bytes_compared += bytes;
     job->repl->stats.repair_bytes += bytes;
     repair->repaired += repaired;
-    if (repaired && equal < 4 * walk->read.page.len) /* close to the previous mismatch */
+    if (repaired && equal < 4 * scan->read.page.len) /* close to the previous mismatch */
         *repair_size = *repair_size * 2 < PAGE_BYTES ? *repair_size * 2 : PAGE_BYTES;
     else if (*repair_size > REPAIR_BYTES_MIN)
         *repair_size /= 2;
@@ -371,7 +371,7 @@ static void page_compared(struct repli_keyspace_scan *walk)
     if (repair->bytes_s)
         wait_for(job, bytes * 1000000000 / repair->bytes_s, next_page);
     else
-        repli_keyspace_scan_next(walk);
+        repli_keyspace_scan_next(scan);
 }
 
 /* Returns whether all replicas of the range can distinguish repaired from unrepaired data. A
@@ -384,18 +384,18 @@ static bool has_marks(const struct repli_repair_job *job, const struct part *par
     return all && job->repl->ring->fence == job->fence;
 }
 
-static void prepare(struct repli_keyspace_scan *walk)
+static void prepare(struct repli_keyspace_scan *scan)
 {
-    const struct repli_repair_job *job = BASE_CONTAINER(walk, struct repli_repair_job, walk);
+    const struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     const struct part *part = &job->parts[job->at];
     if (!job->repair->full && has_marks(job, part) &&
-        !repli_incremental_is_whole(&job->marks, walk->table->id))
-        walk->cmd.unrepaired_s = job->marks.since_s;
-    walk->read.dcs = job->repair->dcs;
-    walk->read.dc_count = job->repair->dc_count;
-    walk->cmd.size_bytes_max = PAGE_BYTES;
-    walk->read.repair_bytes = REPAIR_BYTES_MIN;
-    walk->read.consistency = BASE_CL_ALL;
+        !repli_incremental_is_whole(&job->marks, scan->table->id))
+        scan->cmd.unrepaired_s = job->marks.since_s;
+    scan->read.dcs = job->repair->dcs;
+    scan->read.dc_count = job->repair->dc_count;
+    scan->cmd.size_bytes_max = PAGE_BYTES;
+    scan->read.repair_bytes = REPAIR_BYTES_MIN;
+    scan->read.consistency = BASE_CL_ALL;
 }
 
 /* Returns the number of attempts per page: one if a replica is down, as it will not be back
@@ -408,21 +408,21 @@ static unsigned get_max_tries(const struct repli_repair_job *job, const struct p
     return TRIES_MAX;
 }
 
-static void end_walk(struct repli_keyspace_scan *walk, int rc)
+static void end_walk(struct repli_keyspace_scan *scan, int rc)
 {
-    struct repli_repair_job *job = BASE_CONTAINER(walk, struct repli_repair_job, walk);
+    struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     const struct part *part = &job->parts[job->at];
-    if (rc != BASE_OK || !has_views(job, base_schema_keyspace(job->repl->schema, walk->keyspace))) {
-        end_part(job, rc, walk->read.outcome.err.text);
+    if (rc != BASE_OK || !has_views(job, base_schema_keyspace(job->repl->schema, scan->keyspace))) {
+        end_part(job, rc, scan->read.outcome.err.text);
         return;
     }
     const struct repli_view_check_request request = {
         .repair = job->repair,
-        .keyspace = walk->keyspace,
+        .keyspace = scan->keyspace,
         .after = part->after,
         .upto = part->upto,
         .unrepaired_s = !job->repair->full && has_marks(job, part) ? job->marks.since_s : 0,
-        .tries_max = walk->tries_max,
+        .tries_max = scan->tries_max,
         .done = end_part,
         .ctx = job,
     };
@@ -434,7 +434,7 @@ static void end_walk(struct repli_keyspace_scan *walk, int rc)
 static void next_part(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_repair_job *job = BASE_CONTAINER(timer, struct repli_repair_job, timer);
-    repli_keyspace_scan_close(&job->walk);
+    repli_keyspace_scan_close(&job->scan);
     repli_view_check_close(job->view_check);
     job->view_check = NULL;
     if (is_marking_due(job)) {
@@ -446,7 +446,7 @@ static void next_part(struct repl *repl, struct repli_timer *timer)
         return;
     }
     const struct part *part = &job->parts[job->at];
-    job->walk = (struct repli_keyspace_scan){
+    job->scan = (struct repli_keyspace_scan){
         .repl = repl,
         .keyspace = job->spaces[part->space].name,
         .after = part->after,
@@ -458,7 +458,7 @@ static void next_part(struct repl *repl, struct repli_timer *timer)
         .page = page_compared,
         .ended = end_walk,
     };
-    repli_keyspace_scan_start(&job->walk);
+    repli_keyspace_scan_start(&job->scan);
 }
 
 /* Entry points. */
@@ -472,7 +472,7 @@ static void refuse(struct repl_repair *repair, int rc, const char *text)
 /* Returns an error message if the requested data centres are invalid, or NULL. */
 static const char *check_dcs(const struct repl *repl, const struct repl_repair *repair)
 {
-    bool ours = repair->dc_count == 0;
+    bool includes_local_dc = repair->dc_count == 0;
     for (size_t i = 0; i < repair->dc_count; i++) {
         size_t k = 0;
         while (k < repl->ring->member_count &&
@@ -480,9 +480,10 @@ static const char *check_dcs(const struct repl *repl, const struct repl_repair *
             k++;
         if (k == repl->ring->member_count)
             return "unknown data centre; run `status` to list the data centres";
-        ours |= base_slice_equal(repl->config.dc, repair->dcs[i]);
+        includes_local_dc |= base_slice_equal(repl->config.dc, repair->dcs[i]);
     }
-    return ours ? NULL : "the data centres to repair must include this node's data centre";
+    return includes_local_dc ? NULL
+                             : "the data centres to repair must include this node's data centre";
 }
 
 void repl_repair_start(struct repl *repl, struct repl_repair *repair)

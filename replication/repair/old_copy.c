@@ -42,13 +42,13 @@ struct repli_old_copy {
 
 static void finish_put(struct repl *repl)
 {
-    struct repli_old_copy *part = repl->old_copy;
-    part->is_putting = false;
+    struct repli_old_copy *subsystem = repl->old_copy;
+    subsystem->is_putting = false;
     repl->meta_ops--;
-    if (part->put.rc == BASE_OK)
-        part->durable_s = (int64_t)base_get_le64(part->put_value);
-    if (part->durable_s != repl->current_s)
-        repli_timer_arm_after(repl, &part->step, RETRY_NS);
+    if (subsystem->put.rc == BASE_OK)
+        subsystem->durable_s = (int64_t)base_get_le64(subsystem->put_value);
+    if (subsystem->durable_s != repl->current_s)
+        repli_timer_arm_after(repl, &subsystem->step, RETRY_NS);
 }
 
 static void on_put_done(struct repl_meta_op *op)
@@ -61,18 +61,20 @@ static void on_put_done(struct repl_meta_op *op)
 
 static void save(struct repl *repl)
 {
-    struct repli_old_copy *part = repl->old_copy;
-    if (part->is_putting || part->durable_s == repl->current_s || repl->draining || repl->closing)
+    struct repli_old_copy *subsystem = repl->old_copy;
+    if (subsystem->is_putting || subsystem->durable_s == repl->current_s || repl->draining ||
+        repl->closing)
         return;
-    base_put_le64(part->put_value, (uint64_t)repl->current_s);
-    part->put = (struct repl_meta_op){.kind = REPL_META_PUT,
-                                      .done = on_put_done,
-                                      .key = REPL_CURRENT_KEY,
-                                      .value = base_slice(part->put_value, sizeof part->put_value),
-                                      .ctx = repl};
-    part->is_putting = true;
+    base_put_le64(subsystem->put_value, (uint64_t)repl->current_s);
+    subsystem->put = (struct repl_meta_op){
+        .kind = REPL_META_PUT,
+        .done = on_put_done,
+        .key = REPL_CURRENT_KEY,
+        .value = base_slice(subsystem->put_value, sizeof subsystem->put_value),
+        .ctx = repl};
+    subsystem->is_putting = true;
     repl->meta_ops++;
-    if (repl->ports.meta->ops->submit(repl->ports.meta, &part->put) == REPL_DONE)
+    if (repl->ports.meta->ops->submit(repl->ports.meta, &subsystem->put) == REPL_DONE)
         finish_put(repl);
 }
 
@@ -126,25 +128,25 @@ static void accept_ring(struct repl *repl, const struct ring_member *self)
 static void on_rebuild_decided(struct repl *repl, struct repli_topology *topology,
                                const struct repl_outcome *outcome)
 {
-    struct repli_old_copy *part = repl->old_copy;
+    struct repli_old_copy *subsystem = repl->old_copy;
     (void)topology;
     /* A node that shares no range is a normal member again at once. */
-    part->is_void |= outcome->rc == BASE_OK;
-    part->refusal = outcome->err;
+    subsystem->is_void |= outcome->rc == BASE_OK;
+    subsystem->refusal = outcome->err;
     if (!repl->closing)
-        repli_timer_arm_after(repl, &part->step, outcome->rc == BASE_OK ? 0 : RETRY_NS);
+        repli_timer_arm_after(repl, &subsystem->step, outcome->rc == BASE_OK ? 0 : RETRY_NS);
 }
 
 static void on_step(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_old_copy *part = repl->old_copy;
+    struct repli_old_copy *subsystem = repl->old_copy;
     const int self = repli_self(repl);
     save(repl);
-    if (!repl->is_too_old || self < 0 || part->rebuild.pending || repl->draining)
+    if (!repl->is_too_old || self < 0 || subsystem->rebuild.pending || repl->draining)
         return;
     if (!repl->decisions->drop_accepted(repl)) {
         repli_timer_arm_after(repl, timer, RETRY_NS);
-    } else if (part->is_void) {
+    } else if (subsystem->is_void) {
         repl->is_too_old = false;
         accept_ring(repl, &repl->ring->members[self]);
     } else {
@@ -152,27 +154,27 @@ static void on_step(struct repl *repl, struct repli_timer *timer)
                                                        ? RING_CHANGE_REBUILD
                                                        : RING_CHANGE_LEAVE_OUT,
                                            .host_id = repl->config.host_id};
-        repli_topology_propose(repl, &part->rebuild, &change);
+        repli_topology_propose(repl, &subsystem->rebuild, &change);
     }
 }
 
 static void check_ring(struct repl *repl)
 {
-    struct repli_old_copy *part = repl->old_copy;
+    struct repli_old_copy *subsystem = repl->old_copy;
     const int index = repli_self(repl);
     if (index < 0)
         return;
     const struct ring_member *self = &repl->ring->members[index];
-    if (repl->ring->member_count > 1 && !repli_timer_is_armed(&part->heartbeat))
-        repli_timer_arm_after(repl, &part->heartbeat, HEARTBEAT_RETRY_NS);
+    if (repl->ring->member_count > 1 && !repli_timer_is_armed(&subsystem->heartbeat))
+        repli_timer_arm_after(repl, &subsystem->heartbeat, HEARTBEAT_RETRY_NS);
     if (repl->is_too_old) {
-        part->is_void = self->left_out;
+        subsystem->is_void = self->excluded;
     } else if (self->state == RING_MEMBER_JOINING) {
         accept_ring(repl, self);
     } else if (self->state == RING_MEMBER_NORMAL && self->repaired_s > repl->current_s) {
         repl->is_too_old = true;
-        part->is_void = false;
-        base_err_clear(&part->refusal);
+        subsystem->is_void = false;
+        base_err_clear(&subsystem->refusal);
         base_logf(
             repl->ports.log, BASE_LOG_WARN,
             "this node started from a copy of its data directory that is too old: the cluster "
@@ -181,7 +183,7 @@ static void check_ring(struct repl *repl)
             "that have no other replica are kept as they are");
     }
     if (repl->is_too_old)
-        repli_timer_arm_after(repl, &part->step, 0);
+        repli_timer_arm_after(repl, &subsystem->step, 0);
 }
 
 /* Lifecycle. */
@@ -190,14 +192,14 @@ static int open_part(struct repl *repl, struct base_err *err)
 {
     if (repli_is_coordinator_only(repl))
         return BASE_OK;
-    struct repli_old_copy *part = repl->old_copy = calloc(1, sizeof *part);
-    if (!part)
+    struct repli_old_copy *subsystem = repl->old_copy = calloc(1, sizeof *subsystem);
+    if (!subsystem)
         return base_err_no_memory(err, "repair");
     const int self = repli_self(repl);
-    part->step.fired = on_step;
-    part->heartbeat.fired = on_heartbeat;
-    part->rebuild.done = on_rebuild_decided;
-    repl->current_s = part->durable_s = repl->initial->current_s;
+    subsystem->step.fired = on_step;
+    subsystem->heartbeat.fired = on_heartbeat;
+    subsystem->rebuild.done = on_rebuild_decided;
+    repl->current_s = subsystem->durable_s = repl->initial->current_s;
     if (self < 0) /* it has no rows that could be too old */
         repl->current_s = repli_now_s(repl);
     else if (repl->current_s == 0) /* an older version has written the directory */
@@ -225,13 +227,13 @@ static void report_degraded(const struct repl *repl, struct base_degraded *repor
 
 static void close_part(struct repl *repl)
 {
-    struct repli_old_copy *part = repl->old_copy;
-    if (!part)
+    struct repli_old_copy *subsystem = repl->old_copy;
+    if (!subsystem)
         return;
-    repli_topology_close(repl, &part->rebuild);
-    repli_timer_disarm(repl, &part->step);
-    repli_timer_disarm(repl, &part->heartbeat);
-    free(part);
+    repli_topology_close(repl, &subsystem->rebuild);
+    repli_timer_disarm(repl, &subsystem->step);
+    repli_timer_disarm(repl, &subsystem->heartbeat);
+    free(subsystem);
     repl->old_copy = NULL;
 }
 

@@ -86,12 +86,12 @@ struct repli_repairs {
     uint64_t next_number;
     size_t markings; /* peers' session steps in progress here */
     /* auto_repair.c */
-    struct repl_repair sweep;
+    struct repl_repair auto_repair;
     struct repli_timer due;
     struct repli_topology repaired;
     uint64_t since;  /* epoch at which the auto repair began */
     int64_t began_s; /* its start by the wall clock, minus LATE_S */
-    bool sweeping;
+    bool auto_repair_running;
 };
 
 void repli_jobs_close(struct repl *repl); /* ends every job with CLOSED and calls its `done` */

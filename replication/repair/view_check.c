@@ -36,7 +36,7 @@ struct repli_view_check {
     struct repl *repl;
     struct repli_view_check_request request;
     struct base_uuid *views;
-    struct repli_keyspace_scan walk;
+    struct repli_keyspace_scan scan;
     struct repli_timer timer;
 
     /* The current page. */
@@ -96,7 +96,7 @@ void repli_view_check_close(struct repli_view_check *c)
         repli_timer_disarm(c->repl, &c->timer);
         close_lookups(c);
         close_page(c);
-        repli_keyspace_scan_close(&c->walk);
+        repli_keyspace_scan_close(&c->scan);
     }
     c->is_closed = true;
     if (c->is_writing)
@@ -236,33 +236,33 @@ static void end_write(struct repl_write *write)
 static void write_deletions(struct repli_view_check *c)
 {
     /* With the epoch of the view's read, a TRUNCATE since then discards the deletions. */
-    if (repli_stamp(c->repl, &c->deletions, c->walk.schema->epoch) != BASE_OK) {
+    if (repli_stamp(c->repl, &c->deletions, c->scan.schema->epoch) != BASE_OK) {
         c->rc = base_err_no_memory(&c->err, "delete outdated rows");
         schedule(c, 0, take_step);
         return;
     }
-    c->write = (struct repl_write){.what = {.mutations = base_buf_view(&c->deletions),
+    c->write = (struct repl_write){.spec = {.mutations = base_buf_view(&c->deletions),
                                             .mutation_count = c->rows.writer.count,
                                             .consistency = get_consistency(c)},
                                    .done = end_write};
     c->is_writing = true;
-    repli_write_settle(c->repl, &c->write);
+    repli_write_deliver_or_hint(c->repl, &c->write);
 }
 
 /* Scanning the views. */
 
 static void end_page(struct repli_view_check *c)
 {
-    const struct base_table *view = c->walk.table;
-    if (c->rows.ahead_count && c->rows.deletes_lost && !c->walk.read.more)
+    const struct base_table *view = c->scan.table;
+    if (c->rows.ahead_count && c->rows.deletes_lost && !c->scan.read.more)
         base_logf(c->repl->ports.log, BASE_LOG_WARN,
                   "repair: %" PRIu64 " rows of materialized view %.*s.%.*s have newer data than "
                   "the base table, which has lost it; write these rows again, or drop and recreate "
                   "the view",
                   c->rows.ahead_count, BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
-    if (!c->walk.read.more)
+    if (!c->scan.read.more)
         c->rows.ahead_count = 0;
-    repli_keyspace_scan_next(&c->walk);
+    repli_keyspace_scan_next(&c->scan);
 }
 
 static void take_step(struct repl *repl, struct repli_timer *timer)
@@ -275,12 +275,12 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
     if (rate && bytes) {
         schedule(c, bytes * UINT64_C(1000000000) / rate, take_step);
     } else if (c->rc != BASE_OK) {
-        const struct base_table *view = c->walk.table;
+        const struct base_table *view = c->scan.table;
         close_page(c);
-        base_err_set(&c->walk.read.outcome.err, c->rc,
+        base_err_set(&c->scan.read.outcome.err, c->rc,
                      "check materialized view %.*s.%.*s against its base table: %s",
                      BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name), c->err.text);
-        repli_keyspace_scan_retry(&c->walk, c->rc, c->walk.read.outcome.err.text);
+        repli_keyspace_scan_retry(&c->scan, c->rc, c->scan.read.outcome.err.text);
     } else if (c->rows.writer.count) {
         write_deletions(c);
     } else if (c->page) {
@@ -290,41 +290,41 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
     }
 }
 
-static void start_page(struct repli_keyspace_scan *walk)
+static void start_page(struct repli_keyspace_scan *scan)
 {
-    struct repli_view_check *c = BASE_CONTAINER(walk, struct repli_view_check, walk);
+    struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);
     base_buf_reset(&c->deletions);
     c->rows.writer = (struct base_view_writer){
-        .table = base_schema_table_by_id(walk->schema, walk->table->view->table_id),
-        .only = walk->table,
-        .now_s = walk->cmd.now_s,
+        .table = base_schema_table_by_id(scan->schema, scan->table->view->table_id),
+        .only = scan->table,
+        .now_s = scan->cmd.now_s,
         .out = &c->deletions};
     c->partition = (struct base_partition){0};
-    c->bytes_read = walk->read.page.len;
-    c->rc = base_page_source(walk->read.page, false, NULL, &c->page, &c->err);
+    c->bytes_read = scan->read.page.len;
+    c->rc = base_page_source(scan->read.page, false, NULL, &c->page, &c->err);
     schedule(c, 0, take_step);
 }
 
 /* The repair has just made the view's replicas equal, so one of them is enough. */
-static void prepare_read(struct repli_keyspace_scan *walk)
+static void prepare_read(struct repli_keyspace_scan *scan)
 {
-    const struct repli_view_check *c = BASE_CONTAINER(walk, struct repli_view_check, walk);
-    walk->cmd.unrepaired_s = c->request.unrepaired_s;
-    walk->cmd.size_bytes_max = PAGE_BYTES;
-    walk->read.repair_bytes = PAGE_BYTES;
-    walk->read.consistency = BASE_CL_ONE;
+    const struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);
+    scan->cmd.unrepaired_s = c->request.unrepaired_s;
+    scan->cmd.size_bytes_max = PAGE_BYTES;
+    scan->read.repair_bytes = PAGE_BYTES;
+    scan->read.consistency = BASE_CL_ONE;
 }
 
-static void end_walk(struct repli_keyspace_scan *walk, int rc)
+static void end_walk(struct repli_keyspace_scan *scan, int rc)
 {
-    const struct repli_view_check *c = BASE_CONTAINER(walk, struct repli_view_check, walk);
-    c->request.done(c->request.ctx, rc, walk->read.outcome.err.text);
+    const struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);
+    c->request.done(c->request.ctx, rc, scan->read.outcome.err.text);
 }
 
 static void start_walk(struct repl *repl, struct repli_timer *timer)
 {
     (void)repl;
-    repli_keyspace_scan_start(&BASE_CONTAINER(timer, struct repli_view_check, timer)->walk);
+    repli_keyspace_scan_start(&BASE_CONTAINER(timer, struct repli_view_check, timer)->scan);
 }
 
 bool repli_view_check_includes(const struct repl_repair *repair, const struct base_table *table)
@@ -354,7 +354,7 @@ struct repli_view_check *repli_view_check_start(struct repl *repl,
     c->repl = repl;
     c->request = *request;
     c->views = views;
-    c->walk = (struct repli_keyspace_scan){.repl = repl,
+    c->scan = (struct repli_keyspace_scan){.repl = repl,
                                            .keyspace = request->keyspace,
                                            .after = request->after,
                                            .upto = request->upto,

@@ -42,7 +42,7 @@ struct repli_blocks_out {
     struct handout *handouts;
     /* requests that wait for older writes or for the throttle */
     struct repl_inbound *held, **held_end;
-    struct repli_timer look, idle_timer;
+    struct repli_timer poll_timer, idle_timer;
 };
 
 static void task_free(struct task *task)
@@ -334,8 +334,8 @@ static void hold(struct repl *repl, struct repl_inbound *in)
     in->next = NULL;
     *out->held_end = in;
     out->held_end = &in->next;
-    if (!repli_timer_is_armed(&out->look))
-        repli_timer_arm(repl, &out->look,
+    if (!repli_timer_is_armed(&out->poll_timer))
+        repli_timer_arm(repl, &out->poll_timer,
                         from > now && repl->older_writes == 0 ? from : now + POLL_NS);
 }
 
@@ -366,7 +366,7 @@ int repli_blocks_open(struct repl *repl, struct base_err *err)
     if (!out)
         return base_err_no_memory(err, "streaming");
     out->held_end = &out->held;
-    out->look.fired = retry_held_requests;
+    out->poll_timer.fired = retry_held_requests;
     out->idle_timer.fired = close_idle_exports;
     return BASE_OK;
 }
@@ -376,7 +376,7 @@ void repli_blocks_close(struct repl *repl)
     struct repli_blocks_out *out = repl->streaming->out;
     if (!out)
         return;
-    repli_timer_disarm(repl, &out->look);
+    repli_timer_disarm(repl, &out->poll_timer);
     repli_timer_disarm(repl, &out->idle_timer);
     for (struct repl_inbound *in; (in = out->held) != NULL;) {
         out->held = in->next;

@@ -19,9 +19,9 @@ static bool has_pending_ranges(const struct ring_state *ring, int self)
 
 static void try_leave_ring(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     const struct repl_stats *stats = &repl->stats;
-    if (!repli_is_leaving(repl) || part->gone.pending || repl->closing)
+    if (!repli_is_leaving(repl) || subsystem->gone.pending || repl->closing)
         return;
     if (has_pending_ranges(repl->ring, repli_self(repl)) || stats->hints_bytes ||
         stats->batches_kept || repl->store_writes) {
@@ -29,7 +29,7 @@ static void try_leave_ring(struct repl *repl, struct repli_timer *timer)
         return;
     }
     repli_topology_propose(
-        repl, &part->gone,
+        repl, &subsystem->gone,
         &(struct ring_change){.kind = RING_CHANGE_REMOVE, .host_id = repl->config.host_id});
 }
 

@@ -2,7 +2,7 @@
  * Writes to the previous owners stop only after a majority of them in each data centre knows this,
  * so that a coordinator with an outdated ring cannot get a majority from them.
  *
- * The first live new owner proposes RING_CHANGE_SETTLED. The others do so after a delay if it has
+ * The first live new owner proposes RING_CHANGE_FINALIZED. The others do so after a delay if it has
  * not. Every message carries its sender's epoch, which shows what the sender knows. A previous
  * owner that seems to be behind is sent an ECHO, to which it replies once it has reached the
  * sender's epoch. Dead owners are not waited for. */
@@ -16,7 +16,7 @@
 #define POLL_NS UINT64_C(5000000)
 #define POLL_MAX_NS UINT64_C(500000000)
 #define ECHO_NS UINT64_C(1000000000)
-#define TURN_NS UINT64_C(2000000000) /* delay per live new owner that precedes this node */
+#define RANK_DELAY_NS UINT64_C(2000000000) /* delay per live new owner that precedes this node */
 
 static bool has_reached_epoch(const struct repl *repl, uint16_t member, uint64_t epoch)
 {
@@ -30,8 +30,8 @@ static bool has_reached_epoch(const struct repl *repl, uint16_t member, uint64_t
 
 /* Returns whether a majority of the previous owners has reached the epoch `move->since`. If `dc` is
  * not NULL, only the owners in that data centre count. */
-static bool majority_knows(const struct repl *repl, const struct ring_move *move,
-                           const struct base_slice *dc)
+static bool majority_has_epoch(const struct repl *repl, const struct ring_move *move,
+                               const struct base_slice *dc)
 {
     unsigned all = 0, known = 0;
     for (uint16_t i = 0; i < move->from.count; i++) {
@@ -46,9 +46,9 @@ static bool majority_knows(const struct repl *repl, const struct ring_move *move
 
 static bool can_finalize(const struct repl *repl, const struct ring_move *move)
 {
-    bool known = majority_knows(repl, move, NULL);
+    bool known = majority_has_epoch(repl, move, NULL);
     for (uint16_t i = 0; known && i < move->from.count; i++)
-        known = majority_knows(repl, move, &repl->ring->members[move->from.members[i]].dc);
+        known = majority_has_epoch(repl, move, &repl->ring->members[move->from.members[i]].dc);
     return known;
 }
 
@@ -62,12 +62,12 @@ static bool has_arrived(const struct ring_move *move)
 /* Returns the number of live new owners that precede this node, or -1 if it is not a new owner. */
 static int proposer_rank(const struct repl *repl, const struct ring_move *move)
 {
-    int turn = 0;
+    int rank = 0;
     for (uint16_t i = 0; i < move->to.count; i++) {
         struct base_uuid host_id = repl->ring->members[move->to.members[i]].host_id;
         if (repli_is_self(repl, host_id))
-            return turn;
-        turn += repl_is_alive(repl, host_id);
+            return rank;
+        rank += repl_is_alive(repl, host_id);
     }
     return -1;
 }
@@ -77,7 +77,7 @@ static void echoed(struct repl *repl, struct repli_call *call, int rc,
 {
     (void)call, (void)reply; /* the reply's epoch has already been recorded */
     if (rc == BASE_OK)
-        repli_timer_arm_after(repl, &repl->streaming->look, 0);
+        repli_timer_arm_after(repl, &repl->streaming->finalize_timer, 0);
 }
 
 static void send_echo(struct repl *repl, uint16_t member)
@@ -114,12 +114,12 @@ static size_t collect_finalizable(struct repl *repl, struct ring_span *spans, si
         for (size_t n = 0; n < moves->keyspace_count; n++)
             for (size_t i = 0; i < moves->count && count < max; i++) {
                 const struct ring_move *move = &moves->moves[i];
-                int turn = has_arrived(move) ? proposer_rank(repl, move) : -1;
-                if (turn < 0)
+                int rank = has_arrived(move) ? proposer_rank(repl, move) : -1;
+                if (rank < 0)
                     continue;
-                if ((uint64_t)turn * TURN_NS > repl->streaming->waited_ns ||
+                if ((uint64_t)rank * RANK_DELAY_NS > repl->streaming->waited_ns ||
                     !can_finalize(repl, move)) {
-                    for (uint16_t k = 0; n == 0 && turn == 0 && k < move->from.count; k++)
+                    for (uint16_t k = 0; n == 0 && rank == 0 && k < move->from.count; k++)
                         if (!has_reached_epoch(repl, move->from.members[k], move->since))
                             send_echo(repl, move->from.members[k]);
                     *waits = true;
@@ -140,11 +140,11 @@ static int compare_spans(const void *a, const void *b)
 
 static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     size_t max = 0;
     bool waits = false;
     int self = repli_self(repl);
-    if (part->settled.pending || repl->closing || self < 0)
+    if (subsystem->finalized.pending || repl->closing || self < 0)
         return;
     for (size_t g = 0; g < repl->ring->moves_count; g++)
         max += repl->ring->moves[g].keyspace_count * repl->ring->moves[g].count;
@@ -154,47 +154,47 @@ static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
     size_t count = spans ? collect_finalizable(repl, spans, max, &waits) : 0;
     if (count) {
         qsort(spans, count, sizeof *spans, compare_spans);
-        repli_topology_propose(repl, &part->settled,
-                               &(struct ring_change){.kind = RING_CHANGE_SETTLED,
+        repli_topology_propose(repl, &subsystem->finalized,
+                               &(struct ring_change){.kind = RING_CHANGE_FINALIZED,
                                                      .host_id = repl->config.host_id,
                                                      .spans = spans,
                                                      .span_count = count});
     } else if (waits || (max && !spans)) {
-        uint64_t wait = part->waited_ns / 2 + POLL_NS;
+        uint64_t wait = subsystem->waited_ns / 2 + POLL_NS;
         wait = wait < POLL_MAX_NS ? wait : POLL_MAX_NS;
-        part->waited_ns += wait;
+        subsystem->waited_ns += wait;
         repli_timer_arm_after(repl, timer, wait);
     }
     free(spans);
 }
 
-static void settled(struct repl *repl, struct repli_topology *topology,
-                    const struct repl_outcome *outcome)
+static void finalized(struct repl *repl, struct repli_topology *topology,
+                      const struct repl_outcome *outcome)
 {
     (void)topology;
     if (outcome->rc != BASE_OK)
-        repli_timer_arm_after(repl, &repl->streaming->look,
+        repli_timer_arm_after(repl, &repl->streaming->finalize_timer,
                               POLL_NS + base_random_u64(repl->ports.random) % POLL_NS);
 }
 
 void repli_finalize_open(struct repl *repl)
 {
-    repl->streaming->look.fired = finalize_ranges;
-    repl->streaming->settled.done = settled;
+    repl->streaming->finalize_timer.fired = finalize_ranges;
+    repl->streaming->finalized.done = finalized;
 }
 
 void repli_finalize_on_epoch(struct repl *repl)
 {
     repl->streaming->waited_ns = 0;
     if (repl->ring->moves_count && !repl->closing && repl->started)
-        repli_timer_arm_after(repl, &repl->streaming->look, 0);
+        repli_timer_arm_after(repl, &repl->streaming->finalize_timer, 0);
 }
 
 void repli_finalize_close(struct repl *repl)
 {
-    struct repli_streaming *part = repl->streaming;
-    repli_topology_close(repl, &part->settled);
-    repli_timer_disarm(repl, &part->look);
+    struct repli_streaming *subsystem = repl->streaming;
+    repli_topology_close(repl, &subsystem->finalized);
+    repli_timer_disarm(repl, &subsystem->finalize_timer);
     for (size_t i = 0; i < REPLI_ECHOES_MAX; i++)
-        repli_call_cancel(repl, &part->echoes[i].call);
+        repli_call_cancel(repl, &subsystem->echoes[i].call);
 }

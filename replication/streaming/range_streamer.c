@@ -61,7 +61,7 @@ struct repli_copy {
     struct base_uuid *tables; /* owned: the tables that the session skipped, or NULL */
     uint64_t paused_ns;       /* when it was last requeued; 0 if never */
     struct repl_fence fence;  /* the fence that `op` raises */
-    struct repli_keyspace_scan walk;
+    struct repli_keyspace_scan scan;
     struct repl_store_op op;
     struct base_buf group;
     bool has_rows; /* only the Paxos records are missing */
@@ -72,7 +72,7 @@ struct repli_copy {
         int64_t after;            /* its records up to this token are stored */
         struct base_buf finished; /* the host IDs of the replicas that were read to the end */
     } records;
-    uint8_t keyspace[]; /* the keyspace's name, which `walk` points to */
+    uint8_t keyspace[]; /* the keyspace's name, which `scan` points to */
 };
 
 static void begin_more(struct repl *repl);
@@ -81,9 +81,9 @@ static void begin_more(struct repl *repl);
 
 static void copy_free(struct repli_copy *copy)
 {
-    repli_keyspace_scan_close(&copy->walk);
-    repli_call_cancel(copy->walk.repl, &copy->records.call);
-    repli_timer_disarm(copy->walk.repl, &copy->records.next);
+    repli_keyspace_scan_close(&copy->scan);
+    repli_call_cancel(copy->scan.repl, &copy->records.call);
+    repli_timer_disarm(copy->scan.repl, &copy->records.next);
     base_buf_fini(&copy->records.finished);
     base_buf_fini(&copy->group);
     free(copy->tables);
@@ -112,11 +112,11 @@ static void close_session_if_unused(struct repl *repl, struct repli_stream_sessi
 /* Cancels a copy that has been removed from the list, and frees it subject to invariant 3. */
 static void copy_close(struct repli_copy *copy)
 {
-    struct repli_streaming *part = copy->walk.repl->streaming;
-    part->active -= is_active(copy);
+    struct repli_streaming *subsystem = copy->scan.repl->streaming;
+    subsystem->active -= is_active(copy);
     copy->closed = true;
     if (copy->delivery)
-        close_session_if_unused(copy->walk.repl, copy->delivery);
+        close_session_if_unused(copy->scan.repl, copy->delivery);
     if (copy->state != WRITES && copy->state != SYNCS)
         copy_free(copy);
 }
@@ -124,17 +124,17 @@ static void copy_close(struct repli_copy *copy)
 static void copy_retry(struct repli_copy *copy, int rc, const char *text)
 {
     copy->state = READS;
-    repli_keyspace_scan_retry(&copy->walk, rc, text);
+    repli_keyspace_scan_retry(&copy->scan, rc, text);
 }
 
 static void schedule_announcement(struct repl *repl)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     bool all = true;
-    for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
+    for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         all &= copy->state == READY;
-    if (all || !repli_timer_is_armed(&part->tell))
-        repli_timer_arm_after(repl, &part->tell, all ? 0 : ANNOUNCE_DELAY_NS);
+    if (all || !repli_timer_is_armed(&subsystem->announce_timer))
+        repli_timer_arm_after(repl, &subsystem->announce_timer, all ? 0 : ANNOUNCE_DELAY_NS);
 }
 
 static void set_ready(struct repl *repl, struct repli_copy *copy)
@@ -152,13 +152,13 @@ static void finish_rows(struct repl *repl, struct repli_copy *copy)
     copy->paused_ns = 0;
     copy->state = WAITS;
     if (!repl_has(repl, REPL_FEATURE_PAXOS_RECORDS) ||
-        base_keyspace_is_diagnostic(copy->walk.keyspace))
+        base_keyspace_is_diagnostic(copy->scan.keyspace))
         set_ready(repl, copy);
 }
 
 static void copy_synced(struct repli_copy *copy)
 {
-    struct repl *repl = copy->walk.repl;
+    struct repl *repl = copy->scan.repl;
     if (copy->closed) {
         copy_free(copy);
     } else if (copy->op.rc != BASE_OK) {
@@ -176,13 +176,13 @@ static void sync_done(struct repl_store_op *op)
 }
 
 /* Syncs the store after all tables have been copied. */
-static void walk_ended(struct repli_keyspace_scan *walk, int rc)
+static void walk_ended(struct repli_keyspace_scan *scan, int rc)
 {
-    struct repli_copy *copy = BASE_CONTAINER(walk, struct repli_copy, walk);
+    struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     BASE_ASSERT(rc == BASE_OK); /* this scan retries until it succeeds */
     copy->state = SYNCS;
     copy->op = (struct repl_store_op){.kind = REPL_STORE_SYNC, .done = sync_done, .ctx = copy};
-    if (repli_store_submit(walk->repl, &copy->op) == REPL_DONE)
+    if (repli_store_submit(scan->repl, &copy->op) == REPL_DONE)
         copy_synced(copy);
 }
 
@@ -216,10 +216,10 @@ static void copy_written(struct repli_copy *copy)
     copy->state = READS;
     /* A new snapshot may be being published, and streaming may not have been notified yet. If the
      * move is gone, the copy is about to be closed. */
-    const struct repl *repl = copy->walk.repl;
-    if (find_move(repl->ring, copy->walk.keyspace, copy->walk.after, copy->walk.upto,
+    const struct repl *repl = copy->scan.repl;
+    if (find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto,
                   (uint16_t)repli_self(repl)))
-        repli_keyspace_scan_next(&copy->walk);
+        repli_keyspace_scan_next(&copy->scan);
 }
 
 static void write_done(struct repl_store_op *op)
@@ -234,28 +234,28 @@ static int take_page(struct repli_copy *copy, size_t *count, struct base_err *er
     struct base_source *rows, *nothing;
     struct base_page_end end;
     base_buf_reset(&copy->group);
-    if (!base_page_check(copy->walk.read.page, false, &end))
+    if (!base_page_check(copy->scan.read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");
     int rc = base_merge_open(NULL, 0, &keep, &nothing, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_source(copy->walk.read.page, false, NULL, &rows, err);
+    rc = base_page_source(copy->scan.read.page, false, NULL, &rows, err);
     if (rc != BASE_OK) {
         nothing->ops->close(nothing);
         return rc;
     }
-    return repli_repair_difference(copy->walk.table->id, false, rows, nothing, &copy->group, count,
+    return repli_repair_difference(copy->scan.table->id, false, rows, nothing, &copy->group, count,
                                    err);
 }
 
 /* Logs, once for the keyspace, that the copy goes on without departing replicas that are down. */
 static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy)
 {
-    const struct repli_keyspace_scan *walk = &copy->walk;
+    const struct repli_keyspace_scan *scan = &copy->scan;
     const struct ring_move *move =
-        find_move(repl->ring, walk->keyspace, walk->after, walk->upto, (uint16_t)repli_self(repl));
+        find_move(repl->ring, scan->keyspace, scan->after, scan->upto, (uint16_t)repli_self(repl));
     bool warned = false;
-    if (!move || copy->warned || base_keyspace_is_diagnostic(walk->keyspace))
+    if (!move || copy->warned || base_keyspace_is_diagnostic(scan->keyspace))
         return;
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct ring_member *member = &repl->ring->members[move->from.members[i]];
@@ -264,18 +264,18 @@ static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "keyspace %.*s: the departing replica %.*s in data centre %.*s is down, and its "
                   "ranges move without it: writes that no live replica has are lost",
-                  BASE_SLICE_ARG(walk->keyspace), BASE_SLICE_ARG(member->address),
+                  BASE_SLICE_ARG(scan->keyspace), BASE_SLICE_ARG(member->address),
                   BASE_SLICE_ARG(member->dc));
         warned = true;
     }
     for (struct repli_copy *other = repl->streaming->copies; warned && other; other = other->next)
-        other->warned |= base_slice_equal(other->walk.keyspace, walk->keyspace);
+        other->warned |= base_slice_equal(other->scan.keyspace, scan->keyspace);
 }
 
-static void write_page(struct repli_keyspace_scan *walk)
+static void write_page(struct repli_keyspace_scan *scan)
 {
-    struct repli_copy *copy = BASE_CONTAINER(walk, struct repli_copy, walk);
-    struct repl *repl = walk->repl;
+    struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
+    struct repl *repl = scan->repl;
     struct base_err err = {0};
     size_t count = 0;
     int rc = take_page(copy, &count, &err);
@@ -285,7 +285,7 @@ static void write_page(struct repli_keyspace_scan *walk)
     }
     warn_of_lost_writes(repl, copy);
     repl->streaming->stats.bytes_received += copy->group.len;
-    const struct base_keyspace *keyspace = base_schema_keyspace(walk->schema, walk->keyspace);
+    const struct base_keyspace *keyspace = base_schema_keyspace(scan->schema, scan->keyspace);
     copy->state = WRITES;
     copy->op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
@@ -294,7 +294,7 @@ static void write_page(struct repli_keyspace_scan *walk)
         .mutation_count = count,
         .durability =
             keyspace && !keyspace->durable_writes ? REPL_DURABLE_MEMORY : REPL_DURABLE_LOG,
-        .accepted_epoch = walk->schema->epoch,
+        .accepted_epoch = scan->schema->epoch,
         .is_streamed = true,
         .timeout_ns = repl->config.range_timeout_ns,
         .ctx = copy,
@@ -315,30 +315,30 @@ static void set_single_source(struct repli_copy *copy, struct base_uuid source)
 static bool can_continue(const struct repl *repl, const struct repli_copy *copy, uint16_t self)
 {
     const struct ring_move *move =
-        find_move(repl->ring, copy->walk.keyspace, copy->walk.after, copy->walk.upto, self);
+        find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto, self);
     if (!move || !copy->is_single_source)
         return move != NULL;
     int source = ring_move_source(repl->ring, move, self);
     return source >= 0 && base_uuid_equal(repl->ring->members[source].host_id, copy->source);
 }
 
-static void prepare(struct repli_keyspace_scan *walk)
+static void prepare(struct repli_keyspace_scan *scan)
 {
-    struct repl *repl = walk->repl;
+    struct repl *repl = scan->repl;
     uint16_t self = (uint16_t)repli_self(repl);
     const struct ring_move *move =
-        find_move(repl->ring, walk->keyspace, walk->after, walk->upto, self);
+        find_move(repl->ring, scan->keyspace, scan->after, scan->upto, self);
     BASE_ASSERT(move); /* otherwise the copy would have been closed */
     int source = ring_move_source(repl->ring, move, self);
     bool is_single_source = source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id);
-    walk->cmd.size_bytes_max = PAGE_BYTES;
-    walk->read.copies = true;
-    walk->read.consistency = is_single_source || base_keyspace_is_diagnostic(walk->keyspace)
+    scan->cmd.size_bytes_max = PAGE_BYTES;
+    scan->read.copies = true;
+    scan->read.consistency = is_single_source || base_keyspace_is_diagnostic(scan->keyspace)
                                  ? BASE_CL_ONE
                                  : BASE_CL_EACH_QUORUM;
     if (is_single_source)
-        set_single_source(BASE_CONTAINER(walk, struct repli_copy, walk),
-                          walk->read.source = repl->ring->members[source].host_id);
+        set_single_source(BASE_CONTAINER(scan, struct repli_copy, scan),
+                          scan->read.source = repl->ring->members[source].host_id);
 }
 
 /* Failures. */
@@ -346,16 +346,16 @@ static void prepare(struct repli_keyspace_scan *walk)
 static void end_fencing(struct repl_store_op *op)
 {
     struct repli_copy *copy = op->ctx;
-    struct repli_keyspace_scan *walk = &copy->walk;
+    struct repli_keyspace_scan *scan = &copy->scan;
     if (copy->closed) {
         copy_free(copy);
     } else if (op->rc != BASE_OK) {
         copy_retry(copy, op->rc, op->err.text);
     } else {
         copy->state = READS;
-        if (find_move(walk->repl->ring, walk->keyspace, walk->after, walk->upto,
-                      (uint16_t)repli_self(walk->repl))) /* as in copy_written */
-            repli_keyspace_scan_skip(walk, copy->fence.last);
+        if (find_move(scan->repl->ring, scan->keyspace, scan->after, scan->upto,
+                      (uint16_t)repli_self(scan->repl))) /* as in copy_written */
+            repli_keyspace_scan_skip(scan, copy->fence.last);
     }
 }
 
@@ -364,18 +364,18 @@ static void end_fencing(struct repl_store_op *op)
  * Returns false if the copy has to wait for the source instead. */
 static bool copy_fence(struct repli_copy *copy)
 {
-    const struct repli_keyspace_scan *walk = &copy->walk;
-    struct repl *repl = walk->repl;
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, walk->keyspace);
+    const struct repli_keyspace_scan *scan = &copy->scan;
+    struct repl *repl = scan->repl;
+    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, scan->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
-    if (!placement || !walk->in_table || !repl_has(repl, REPL_FEATURE_FENCES))
+    if (!placement || !scan->in_table || !repl_has(repl, REPL_FEATURE_FENCES))
         return false;
-    const struct ring_range *range = ring_placement_find(placement, walk->table_after + 1);
+    const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
     if (!repli_move_copies_fences(range->move))
         return false;
-    copy->fence = (struct repl_fence){.table_id = walk->table_id,
-                                      .first = walk->table_after + 1,
-                                      .last = range->upto < walk->upto ? range->upto : walk->upto};
+    copy->fence = (struct repl_fence){.table_id = scan->table_id,
+                                      .first = scan->table_after + 1,
+                                      .last = range->upto < scan->upto ? range->upto : scan->upto};
     copy->state = WRITES;
     copy->op = (struct repl_store_op){
         .kind = REPL_STORE_RAISE_FENCE, .done = end_fencing, .fence = &copy->fence, .ctx = copy};
@@ -387,16 +387,16 @@ static bool copy_fence(struct repli_copy *copy)
 /* Requeues a copy that has failed, so that blocked ranges do not starve the others. */
 static void requeue(struct repli_copy *copy)
 {
-    struct repl *repl = copy->walk.repl;
+    struct repl *repl = copy->scan.repl;
     copy->state = WAITS;
     copy->paused_ns = repli_now(repl);
     repl->streaming->active--;
     begin_more(repl);
 }
 
-static void handle_failure(struct repli_keyspace_scan *walk, int rc)
+static void handle_failure(struct repli_keyspace_scan *scan, int rc)
 {
-    struct repli_copy *copy = BASE_CONTAINER(walk, struct repli_copy, walk);
+    struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     if (rc == BASE_E_CORRUPT && copy_fence(copy))
         return;
     copy->by_rows = true;
@@ -412,17 +412,17 @@ static void restrict_walk(struct repli_copy *copy, struct base_slice table_ids)
     if (!copy->tables)
         return;
     memcpy(copy->tables, table_ids.data, table_ids.len);
-    copy->walk.tables = copy->tables;
-    copy->walk.table_count = table_ids.len / sizeof *copy->tables;
+    copy->scan.tables = copy->tables;
+    copy->scan.table_count = table_ids.len / sizeof *copy->tables;
 }
 
 static void stream_session_ended(struct repl *repl, struct repli_stream_session *delivery, int rc)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     const struct base_slice skipped = repli_stream_session_get_skipped(delivery);
     const bool is_complete = rc == BASE_OK && !skipped.len;
-    part->active--;
-    for (struct repli_copy *copy = part->copies; copy; copy = copy->next) {
+    subsystem->active--;
+    for (struct repli_copy *copy = subsystem->copies; copy; copy = copy->next) {
         if (copy->delivery != delivery)
             continue;
         copy->delivery = NULL;
@@ -441,7 +441,7 @@ static int source_of(struct repl *repl, const struct repli_copy *copy)
 {
     uint16_t self = (uint16_t)repli_self(repl);
     const struct ring_move *move =
-        find_move(repl->ring, copy->walk.keyspace, copy->walk.after, copy->walk.upto, self);
+        find_move(repl->ring, copy->scan.keyspace, copy->scan.after, copy->scan.upto, self);
     int source =
         move && !copy->by_rows && !copy->has_rows ? ring_move_source(repl->ring, move, self) : -1;
     return source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id) ? source : -1;
@@ -460,18 +460,18 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
         return false;
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
         all += copy->state <= STREAMS_BLOCKS &&
-               base_slice_equal(copy->walk.keyspace, first->walk.keyspace) &&
+               base_slice_equal(copy->scan.keyspace, first->scan.keyspace) &&
                source_of(repl, copy) == source;
     size_t most = (all + 1) / 2 < BASE_COUNT(spans) ? (all + 1) / 2 : BASE_COUNT(spans);
     for (struct repli_copy *copy = first; copy && count < most; copy = copy->next) {
-        if (copy->state != WAITS || !base_slice_equal(copy->walk.keyspace, first->walk.keyspace) ||
+        if (copy->state != WAITS || !base_slice_equal(copy->scan.keyspace, first->scan.keyspace) ||
             source_of(repl, copy) != source)
             continue;
         copies[count] = copy;
-        spans[count++] = (struct repl_span){copy->walk.after, copy->walk.upto};
+        spans[count++] = (struct repl_span){copy->scan.after, copy->scan.upto};
     }
     struct repli_stream_session *delivery =
-        repli_stream_session_start(repl, first->walk.keyspace, repl->ring->members[source].host_id,
+        repli_stream_session_start(repl, first->scan.keyspace, repl->ring->members[source].host_id,
                                    spans, count, stream_session_ended);
     for (size_t i = 0; delivery && i < count; i++) {
         copies[i]->state = STREAMS_BLOCKS;
@@ -504,7 +504,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     const int source = ring_move_source(repl->ring, move, (uint16_t)repli_self(repl));
     if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
         return true;
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, copy->walk.keyspace);
+    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, copy->scan.keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     for (uint16_t i = 0; placement && i < move->from.count; i++) {
         const uint16_t absent = move->from.members[i];
@@ -527,8 +527,8 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
 static void request_records(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_copy *copy = BASE_CONTAINER(timer, struct repli_copy, records.next);
-    const struct ring_move *move = find_move(repl->ring, copy->walk.keyspace, copy->walk.after,
-                                             copy->walk.upto, (uint16_t)repli_self(repl));
+    const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
+                                             copy->scan.upto, (uint16_t)repli_self(repl));
     if (!move || repl->closing || repl->draining)
         return;
     for (uint16_t i = 0; i < move->from.count; i++) {
@@ -537,10 +537,10 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
         if (has_records_of(repl, copy, move->from.members[i]) || !repl_is_alive(repl, peer.host_id))
             continue;
         if (!base_uuid_equal(copy->records.host_id, peer.host_id))
-            copy->records.after = copy->walk.after;
+            copy->records.after = copy->scan.after;
         copy->records.host_id = peer.host_id;
         base_put_le64(body, (uint64_t)copy->records.after);
-        base_put_le64(body + 8, (uint64_t)copy->walk.upto);
+        base_put_le64(body + 8, (uint64_t)copy->scan.upto);
         repli_call_start(repl, &copy->records.call, peer, REPL_LANE_POINT, REPL_VERB_PAXOS_RECORDS,
                          base_slice(body, sizeof body), repl->config.range_timeout_ns);
         return;
@@ -563,14 +563,14 @@ static void finish_records_page(struct repl_store_op *op)
         copy_free(copy);
         return;
     }
-    if (rc == BASE_OK && copy->records.after == copy->walk.upto)
+    if (rc == BASE_OK && copy->records.after == copy->scan.upto)
         rc = base_buf_put(&copy->records.finished, copy->records.host_id.b,
                           sizeof copy->records.host_id.b);
     if (rc == BASE_OK) {
         copy->state = READS_RECORDS;
-        repli_timer_arm_after(copy->walk.repl, &copy->records.next, 0);
+        repli_timer_arm_after(copy->scan.repl, &copy->records.next, 0);
     } else {
-        copy->records.after = copy->walk.after;
+        copy->records.after = copy->scan.after;
         requeue(copy);
     }
 }
@@ -584,8 +584,8 @@ static void take_records(struct repl *repl, struct repli_call *call, int rc,
     size_t count = 0;
     base_buf_reset(&copy->group);
     if (!base_get_u64le(&in, &last) || (int64_t)last <= copy->records.after ||
-        (int64_t)last > copy->walk.upto ||
-        repl->decisions->decode_records(repl, copy->walk.keyspace,
+        (int64_t)last > copy->scan.upto ||
+        repl->decisions->decode_records(repl, copy->scan.keyspace,
                                         base_slice(in.p, base_reader_left(&in)), &copy->group,
                                         &count) != BASE_OK) {
         requeue(copy);
@@ -607,10 +607,10 @@ static void take_records(struct repl *repl, struct repli_call *call, int rc,
 /* Scheduling of copies. */
 
 /* Returns the waiting copy to run next, or NULL. */
-static struct repli_copy *find_next(const struct repli_streaming *part)
+static struct repli_copy *find_next(const struct repli_streaming *subsystem)
 {
     struct repli_copy *next = NULL;
-    for (struct repli_copy *copy = part->copies; copy; copy = copy->next)
+    for (struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         if (copy->state == WAITS && (!next || copy->paused_ns < next->paused_ns))
             next = copy;
     return next;
@@ -618,18 +618,19 @@ static struct repli_copy *find_next(const struct repli_streaming *part)
 
 static void begin_fired(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     (void)timer;
-    for (struct repli_copy *copy; part->active < ACTIVE_MAX && (copy = find_next(part));) {
+    for (struct repli_copy *copy;
+         subsystem->active < ACTIVE_MAX && (copy = find_next(subsystem));) {
         if (start_stream_session(repl, copy))
             continue;
         copy->state = copy->has_rows ? READS_RECORDS : READS;
-        part->active++;
+        subsystem->active++;
         if (copy->has_rows)
             repli_timer_arm_after(repl, &copy->records.next,
                                   copy->paused_ns ? RECORDS_RETRY_NS : 0);
         else
-            repli_keyspace_scan_resume(&copy->walk);
+            repli_keyspace_scan_resume(&copy->scan);
     }
 }
 
@@ -637,9 +638,9 @@ static void begin_fired(struct repl *repl, struct repli_timer *timer)
  * otherwise recurse. */
 static void begin_more(struct repl *repl)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     if (!repl->closing && !repl->draining && repl->started)
-        repli_timer_arm_after(repl, &part->begin, 0);
+        repli_timer_arm_after(repl, &subsystem->begin, 0);
 }
 
 static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace, int64_t after,
@@ -649,7 +650,7 @@ static struct repli_copy *copy_new(struct repl *repl, struct base_slice keyspace
     if (!copy)
         return NULL;
     memcpy(copy->keyspace, keyspace.data, keyspace.len);
-    copy->walk = (struct repli_keyspace_scan){
+    copy->scan = (struct repli_keyspace_scan){
         .repl = repl,
         .keyspace = base_slice(copy->keyspace, keyspace.len),
         .after = after,
@@ -672,8 +673,8 @@ static struct repli_copy **position(struct repl *repl, struct base_slice keyspac
 {
     struct repli_copy **at = &repl->streaming->copies;
     while (*at) {
-        int order = base_slice_compare((*at)->walk.keyspace, keyspace);
-        if (order > 0 || (order == 0 && (*at)->walk.upto > after))
+        int order = base_slice_compare((*at)->scan.keyspace, keyspace);
+        if (order > 0 || (order == 0 && (*at)->scan.upto > after))
             break;
         at = &(*at)->next;
     }
@@ -687,8 +688,8 @@ static void add_missing_copies(struct repl *repl, struct base_slice keyspace, in
 {
     while (after < upto) {
         struct repli_copy **at = position(repl, keyspace, after), *next = *at;
-        bool same = next && base_slice_equal(next->walk.keyspace, keyspace);
-        int64_t end = same && next->walk.after < upto ? next->walk.after : upto;
+        bool same = next && base_slice_equal(next->scan.keyspace, keyspace);
+        int64_t end = same && next->scan.after < upto ? next->scan.after : upto;
         if (end > after) {
             struct repli_copy *copy = copy_new(repl, keyspace, after, end);
             if (!copy)
@@ -697,20 +698,20 @@ static void add_missing_copies(struct repl *repl, struct base_slice keyspace, in
             *at = copy;
             at = &copy->next;
         }
-        after = same && next->walk.after < upto ? next->walk.upto : upto;
+        after = same && next->scan.after < upto ? next->scan.upto : upto;
     }
 }
 
 void repli_copies_on_epoch(struct repl *repl)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     int self = repli_self(repl);
-    struct ring_state *before = part->ring;
+    struct ring_state *before = subsystem->ring;
     bool skipped_snapshot = !before || repl_epoch(repl) > before->epoch + 1; /* invariant 1 */
-    part->ring = ring_state_acquire(repl->ring);
-    for (struct repli_copy **at = &part->copies, *copy; (copy = *at) != NULL;) {
+    subsystem->ring = ring_state_acquire(repl->ring);
+    for (struct repli_copy **at = &subsystem->copies, *copy; (copy = *at) != NULL;) {
         if (self >= 0 && !skipped_snapshot && can_continue(repl, copy, (uint16_t)self) &&
-            !ring_is_data_stale(before, repl->ring, repl->config.host_id, copy->walk.keyspace)) {
+            !ring_is_data_stale(before, repl->ring, repl->config.host_id, copy->scan.keyspace)) {
             at = &copy->next;
             continue;
         }
@@ -727,10 +728,10 @@ void repli_copies_on_epoch(struct repl *repl)
                     add_missing_copies(repl, moves->keyspaces[n], moves->moves[i].after,
                                        moves->moves[i].upto);
     }
-    part->stats.ranges_left = 0;
-    for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
-        part->stats.ranges_left++;
-    if (part->copies) {
+    subsystem->stats.ranges_left = 0;
+    for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
+        subsystem->stats.ranges_left++;
+    if (subsystem->copies) {
         begin_more(repl);
         schedule_announcement(repl);
     }
@@ -747,7 +748,7 @@ static void announcement_done(struct repl *repl, struct repli_topology *topology
     if (outcome->rc == BASE_OK)
         schedule_announcement(repl);
     else
-        repli_timer_arm_after(repl, &repl->streaming->tell,
+        repli_timer_arm_after(repl, &repl->streaming->announce_timer,
                               ANNOUNCE_RETRY_NS / 2 +
                                   base_random_u64(repl->ports.random) % ANNOUNCE_RETRY_NS);
 }
@@ -758,8 +759,8 @@ static bool needs_complete_join(const struct repl *repl, const struct repli_copy
 {
     const int self = repli_self(repl);
     const struct ring_member *members = repl->ring->members;
-    const struct ring_move *move = find_move(repl->ring, copy->walk.keyspace, copy->walk.after,
-                                             copy->walk.upto, (uint16_t)self);
+    const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
+                                             copy->scan.upto, (uint16_t)self);
     unsigned local = 0;
     if (!move || members[self].state != RING_MEMBER_JOINING)
         return false;
@@ -775,11 +776,11 @@ static bool must_heal_first(const struct repl *repl, const struct repli_copy *co
     for (size_t i = 0; i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
         const struct base_table *table = base_schema_table_by_id(repl->schema, fence->table_id);
-        if (!table || !base_slice_equal(table->keyspace, copy->walk.keyspace) ||
-            fence->last <= copy->walk.after || fence->first > copy->walk.upto)
+        if (!table || !base_slice_equal(table->keyspace, copy->scan.keyspace) ||
+            fence->last <= copy->scan.after || fence->first > copy->scan.upto)
             continue;
-        const struct ring_move *move = find_move(repl->ring, copy->walk.keyspace, copy->walk.after,
-                                                 copy->walk.upto, (uint16_t)repli_self(repl));
+        const struct ring_move *move = find_move(repl->ring, copy->scan.keyspace, copy->scan.after,
+                                                 copy->scan.upto, (uint16_t)repli_self(repl));
         return move && move->to.count == 1;
     }
     return false;
@@ -801,57 +802,57 @@ static size_t collect_ready(const struct repl *repl, struct ring_span *spans)
     for (const struct repli_copy *copy = repl->streaming->copies; copy; copy = copy->next)
         if (is_ready(repl, copy) && (complete || !needs_complete_join(repl, copy)))
             spans[count++] =
-                (struct ring_span){copy->walk.keyspace, copy->walk.after, copy->walk.upto};
+                (struct ring_span){copy->scan.keyspace, copy->scan.after, copy->scan.upto};
     return count;
 }
 
 static void announce_ready(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_streaming *part = repl->streaming;
+    struct repli_streaming *subsystem = repl->streaming;
     size_t count = 0;
     repli_fences_refresh(repl);
-    for (const struct repli_copy *copy = part->copies; copy; copy = copy->next)
+    for (const struct repli_copy *copy = subsystem->copies; copy; copy = copy->next)
         count += copy->state == READY;
-    if (part->ready.pending || count == 0 || repl->closing ||
+    if (subsystem->ready.pending || count == 0 || repl->closing ||
         !repli_reachability_confirm(repl, timer))
         return;
     struct ring_span *spans = malloc(count * sizeof *spans);
     if (!spans) {
-        repli_timer_arm_after(repl, &part->tell, ANNOUNCE_DELAY_NS);
+        repli_timer_arm_after(repl, &subsystem->announce_timer, ANNOUNCE_DELAY_NS);
         return;
     }
     count = collect_ready(repl, spans);
     if (count)
-        repli_topology_propose(repl, &part->ready,
+        repli_topology_propose(repl, &subsystem->ready,
                                &(struct ring_change){.kind = RING_CHANGE_READY,
                                                      .host_id = repl->config.host_id,
                                                      .spans = spans,
                                                      .span_count = count});
     else if (repl->fence_count)
-        repli_timer_arm_after(repl, &part->tell, HEALING_POLL_NS);
+        repli_timer_arm_after(repl, &subsystem->announce_timer, HEALING_POLL_NS);
     free(spans);
 }
 
 void repli_copies_open(struct repl *repl)
 {
-    struct repli_streaming *part = repl->streaming;
-    part->begin.fired = begin_fired;
-    part->tell.fired = announce_ready;
-    part->ready.done = announcement_done;
+    struct repli_streaming *subsystem = repl->streaming;
+    subsystem->begin.fired = begin_fired;
+    subsystem->announce_timer.fired = announce_ready;
+    subsystem->ready.done = announcement_done;
 }
 
 void repli_copies_close(struct repl *repl)
 {
-    struct repli_streaming *part = repl->streaming;
-    repli_topology_close(repl, &part->ready);
-    repli_timer_disarm(repl, &part->begin);
-    repli_timer_disarm(repl, &part->tell);
-    for (struct repli_copy *copy; (copy = part->copies) != NULL;) {
-        part->copies = copy->next;
+    struct repli_streaming *subsystem = repl->streaming;
+    repli_topology_close(repl, &subsystem->ready);
+    repli_timer_disarm(repl, &subsystem->begin);
+    repli_timer_disarm(repl, &subsystem->announce_timer);
+    for (struct repli_copy *copy; (copy = subsystem->copies) != NULL;) {
+        subsystem->copies = copy->next;
         /* no store operation is pending */
         BASE_ASSERT(copy->state != WRITES && copy->state != SYNCS);
         copy_close(copy);
     }
-    ring_state_release(part->ring);
-    part->ring = NULL;
+    ring_state_release(subsystem->ring);
+    subsystem->ring = NULL;
 }

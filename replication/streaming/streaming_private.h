@@ -24,11 +24,11 @@ struct repli_streaming {
     struct ring_state *ring;   /* the snapshot that the copies are based on */
     struct repli_stream_session *deliveries;
     struct repli_blocks_out *out;
-    struct repli_timer begin, tell;
-    struct repli_topology ready; /* the READY proposal for the copied ranges */
-    struct repli_timer look;     /* checks for ranges that can be finalized */
+    struct repli_timer begin, announce_timer;
+    struct repli_topology ready;       /* the READY proposal for the copied ranges */
+    struct repli_timer finalize_timer; /* checks for ranges that can be finalized */
     uint64_t waited_ns;
-    struct repli_topology settled;
+    struct repli_topology finalized;
     struct repli_echo echoes[REPLI_ECHOES_MAX];
     struct repli_timer decommission_timer;
     struct repli_topology gone;

@@ -232,11 +232,11 @@ static void page_read(struct repl *repl)
         return;
     }
     memset(&b->write, 0, sizeof b->write);
-    b->write.what.mutations = base_buf_view(&b->out);
-    b->write.what.mutation_count = b->writer.count;
-    b->write.what.consistency = BASE_CL_ONE;
+    b->write.spec.mutations = base_buf_view(&b->out);
+    b->write.spec.mutation_count = b->writer.count;
+    b->write.spec.consistency = BASE_CL_ONE;
     b->write.done = page_written;
-    repli_write_replay(repl, &b->write, repli_date_view_updates(repl, b->write.what.mutations));
+    repli_write_replay(repl, &b->write, repli_date_view_updates(repl, b->write.spec.mutations));
 }
 
 static void read_done(struct repl_store_op *op)

@@ -169,9 +169,9 @@ static void deliver(struct repl *repl, struct view_write *w)
     d->deferred_us = w->deferred_us;
     d->mutations = w->updates_bytes;
     base_buf_init(&w->updates_bytes, SIZE_MAX);
-    d->write.what.mutations = base_buf_view(&d->mutations);
-    d->write.what.mutation_count = w->updates.count;
-    d->write.what.consistency = BASE_CL_ONE;
+    d->write.spec.mutations = base_buf_view(&d->mutations);
+    d->write.spec.mutation_count = w->updates.count;
+    d->write.spec.consistency = BASE_CL_ONE;
     d->write.done = delivery_done;
     *views->deliveries_end = d;
     views->deliveries_end = &d->next;
@@ -199,7 +199,7 @@ static int find_updates(struct repl_store_op *op, struct base_source *source, st
     return base_view_update(&w->updates, base_buf_view(&w->at->mutations), source, err);
 }
 
-static enum repl_answer read_partition(struct repl *repl, struct view_write *w)
+static enum repl_progress read_partition(struct repl *repl, struct view_write *w)
 {
     struct base_view_partition *partition = w->at;
     store_op_init(w, REPL_STORE_READ);
@@ -257,8 +257,8 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
     return rc;
 }
 
-static enum repl_answer submit_group(struct repl *repl, struct view_write *w,
-                                     struct base_slice group)
+static enum repl_progress submit_group(struct repl *repl, struct view_write *w,
+                                       struct base_slice group)
 {
     const struct repl_store_op *outer = w->outer;
     store_op_init(w, REPL_STORE_WRITE);
@@ -272,7 +272,7 @@ static enum repl_answer submit_group(struct repl *repl, struct view_write *w,
     return repli_store_submit(repl, &w->store_op);
 }
 
-static enum repl_answer write_all(struct repl *repl, struct view_write *w)
+static enum repl_progress write_all(struct repl *repl, struct view_write *w)
 {
     w->writing = true;
     if (w->updates.count == 0)
@@ -297,7 +297,7 @@ static enum repl_answer write_all(struct repl *repl, struct view_write *w)
 
 /* Resubmits the group without the local view updates. Called when nothing was written because a
  * table or view of the group had been dropped. */
-static enum repl_answer write_without_local_updates(struct repl *repl, struct view_write *w)
+static enum repl_progress write_without_local_updates(struct repl *repl, struct view_write *w)
 {
     w->local_count = 0;
     w->group.len = w->local_offset;
@@ -305,9 +305,9 @@ static enum repl_answer write_without_local_updates(struct repl *repl, struct vi
 }
 
 /* Advances the write until a store operation is pending (PENDING) or the write has ended (DONE). */
-static enum repl_answer advance_write(struct repl *repl, struct view_write *w)
+static enum repl_progress advance_write(struct repl *repl, struct view_write *w)
 {
-    enum repl_answer status = REPL_DONE;
+    enum repl_progress status = REPL_DONE;
     while (status == REPL_DONE) {
         if (w->store_op.rc == BASE_E_NOTFOUND && w->local_count) {
             status = write_without_local_updates(repl, w);
@@ -469,7 +469,7 @@ static bool is_already_applied(const struct repl *repl, struct base_slice group)
 }
 
 /* Submits a write like the store port's submit(), and also maintains the affected views. */
-static enum repl_answer submit_with_views(struct repl *repl, struct repl_store_op *op)
+static enum repl_progress submit_with_views(struct repl *repl, struct repl_store_op *op)
 {
     struct view_write *w;
     if (is_already_applied(repl, op->group)) {

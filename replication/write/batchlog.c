@@ -47,50 +47,51 @@ const uint8_t repli_deferred_ckey[1] = {BASE_KEY_AT};
 
 /* The in-memory index of entries. */
 
-static struct repli_deferred *find_entry(struct repli_batchlog *part, const uint8_t id[ID_LEN])
+static struct repli_deferred *find_entry(struct repli_batchlog *subsystem, const uint8_t id[ID_LEN])
 {
-    BASE_HASH_FOREACH_MATCH (struct repli_deferred, kept, &part->entries, base_get_le64(id), by_id)
+    BASE_HASH_FOREACH_MATCH (struct repli_deferred, kept, &subsystem->entries, base_get_le64(id),
+                             by_id)
         if (memcmp(kept->id, id, ID_LEN) == 0)
             return kept;
     return NULL;
 }
 
-void repli_deferred_unlist(struct repli_batchlog *part, struct repli_deferred *kept)
+void repli_deferred_unlist(struct repli_batchlog *subsystem, struct repli_deferred *kept)
 {
     if (kept->listed)
-        TAILQ_REMOVE(&part->replay_list, kept, replay_link);
+        TAILQ_REMOVE(&subsystem->replay_list, kept, replay_link);
     kept->listed = false;
 }
 
 void repli_deferred_schedule_replay(struct repl *repl, struct repli_deferred *kept)
 {
-    struct repli_batchlog *part = repl->batchlog;
-    repli_deferred_unlist(part, kept);
+    struct repli_batchlog *subsystem = repl->batchlog;
+    repli_deferred_unlist(subsystem, kept);
     kept->due_ns = repli_now(repl) + 2 * repl->config.write_timeout_ns;
-    TAILQ_INSERT_TAIL(&part->replay_list, kept, replay_link);
+    TAILQ_INSERT_TAIL(&subsystem->replay_list, kept, replay_link);
     kept->listed = true;
     repli_batchlog_arm(repl);
 }
 
 static struct repli_deferred *entry_new(struct repl *repl, const uint8_t id[ID_LEN])
 {
-    struct repli_batchlog *part = repl->batchlog;
+    struct repli_batchlog *subsystem = repl->batchlog;
     struct repli_deferred *kept = calloc(1, sizeof *kept);
     if (!kept)
         return NULL;
     memcpy(kept->id, id, ID_LEN);
-    BASE_ASSERT(!find_entry(part, id));
-    base_hash_insert(&part->entries, &kept->by_id, base_get_le64(id));
-    repl->stats.batches_kept = part->entries.count;
+    BASE_ASSERT(!find_entry(subsystem, id));
+    base_hash_insert(&subsystem->entries, &kept->by_id, base_get_le64(id));
+    repl->stats.batches_kept = subsystem->entries.count;
     return kept;
 }
 
 static void entry_free(struct repl *repl, struct repli_deferred *kept)
 {
-    struct repli_batchlog *part = repl->batchlog;
-    base_hash_remove(&part->entries, &kept->by_id);
-    repli_deferred_unlist(part, kept);
-    repl->stats.batches_kept = part->entries.count;
+    struct repli_batchlog *subsystem = repl->batchlog;
+    base_hash_remove(&subsystem->entries, &kept->by_id);
+    repli_deferred_unlist(subsystem, kept);
+    repl->stats.batches_kept = subsystem->entries.count;
     free(kept);
 }
 
@@ -488,10 +489,10 @@ static int collect_ids(struct repl_store_op *store_op, struct base_source *sourc
 
 static void scanned(struct repl *repl, struct scan_op *scan)
 {
-    struct repli_batchlog *part = repl->batchlog;
+    struct repli_batchlog *subsystem = repl->batchlog;
     int rc = scan->store_op.rc;
     for (size_t at = 0; rc == BASE_OK && at < scan->ids.len; at += ID_LEN) {
-        if (find_entry(part, scan->ids.data + at)) /* added during the scan */
+        if (find_entry(subsystem, scan->ids.data + at)) /* added during the scan */
             continue;
         struct repli_deferred *kept = entry_new(repl, scan->ids.data + at);
         if (kept) {
@@ -501,11 +502,11 @@ static void scanned(struct repl *repl, struct scan_op *scan)
             rc = BASE_E_NOMEM;
         }
     }
-    part->scanned = rc == BASE_OK;
+    subsystem->scanned = rc == BASE_OK;
     if (rc != BASE_OK && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);
-        repli_timer_arm_after(repl, &part->scan_timer, SCAN_AGAIN_NS);
+        repli_timer_arm_after(repl, &subsystem->scan_timer, SCAN_AGAIN_NS);
     }
     base_buf_fini(&scan->ids);
     free(scan);
@@ -571,18 +572,18 @@ static void batchlog_start(struct repl *repl)
  * ended the writes of all replays. */
 static void batchlog_close(struct repl *repl)
 {
-    struct repli_batchlog *part = repl->batchlog;
-    if (!part)
+    struct repli_batchlog *subsystem = repl->batchlog;
+    if (!subsystem)
         return;
-    repli_timer_disarm(repl, &part->timer);
-    repli_timer_disarm(repl, &part->scan_timer);
-    BASE_HASH_FOREACH (struct repli_deferred, kept, &part->entries, by_id) {
+    repli_timer_disarm(repl, &subsystem->timer);
+    repli_timer_disarm(repl, &subsystem->scan_timer);
+    BASE_HASH_FOREACH (struct repli_deferred, kept, &subsystem->entries, by_id) {
         BASE_ASSERT(!kept->busy);
-        base_hash_remove(&part->entries, &kept->by_id);
+        base_hash_remove(&subsystem->entries, &kept->by_id);
         free(kept);
     }
-    base_hash_fini(&part->entries);
-    free(part);
+    base_hash_fini(&subsystem->entries);
+    free(subsystem);
     repl->batchlog = NULL;
 }
 

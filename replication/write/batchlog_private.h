@@ -35,7 +35,7 @@ extern const uint8_t repli_deferred_ckey[1]; /* clustering key of an entry's onl
 /* Moves the entry to the end of the replay list, due in twice the write timeout. */
 void repli_deferred_schedule_replay(struct repl *repl, struct repli_deferred *kept);
 /* Removes the entry from the replay list, if it is in it. */
-void repli_deferred_unlist(struct repli_batchlog *part, struct repli_deferred *kept);
+void repli_deferred_unlist(struct repli_batchlog *subsystem, struct repli_deferred *kept);
 /* Deletes the entry's row, then frees the entry. If the deletion fails, the entry returns to the
  * replay list. The entry must be stored and not busy. */
 void repli_deferred_delete(struct repl *repl, struct repli_deferred *kept);

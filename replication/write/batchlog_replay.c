@@ -83,17 +83,17 @@ static int read_row(struct repl_store_op *store_op, struct base_source *source,
     return rc;
 }
 
-static void replay_ended(struct repl *repl, struct replay_op *op, bool settled)
+static void replay_ended(struct repl *repl, struct replay_op *op, bool delivered)
 {
-    struct repli_batchlog *part = repl->batchlog;
+    struct repli_batchlog *subsystem = repl->batchlog;
     struct repli_deferred *kept = op->kept;
-    BASE_ASSERT(part->replays > 0 && kept->busy);
-    part->replays--;
+    BASE_ASSERT(subsystem->replays > 0 && kept->busy);
+    subsystem->replays--;
     kept->busy = false;
     base_trace(repl->ports.log, "batchlog: %s",
-               settled || kept->done ? "replay completed" : "replay will be retried later");
+               delivered || kept->done ? "replay completed" : "replay will be retried later");
     replay_op_free(op);
-    if (settled || kept->done)
+    if (delivered || kept->done)
         repli_deferred_delete(repl, kept);
     else
         repli_deferred_schedule_replay(repl, kept);
@@ -149,9 +149,9 @@ static void row_was_read(struct repl *repl, struct replay_op *op)
         replay_ended(repl, op, rc == BASE_OK);
         return;
     }
-    op->write.what.mutations = base_buf_view(&op->mutations);
-    op->write.what.mutation_count = count;
-    op->write.what.consistency = BASE_CL_ONE;
+    op->write.spec.mutations = base_buf_view(&op->mutations);
+    op->write.spec.mutation_count = count;
+    op->write.spec.consistency = BASE_CL_ONE;
     op->write.done = replay_written;
     repli_write_replay(repl, &op->write, op->created_us);
 }
@@ -186,19 +186,19 @@ static void replay(struct repl *repl, struct repli_deferred *kept)
 
 void repli_batchlog_arm(struct repl *repl)
 {
-    struct repli_batchlog *part = repl->batchlog;
-    const struct repli_deferred *first = TAILQ_FIRST(&part->replay_list);
-    if (first && part->replays < REPLAYS_MAX && !repl->closing)
-        repli_timer_arm(repl, &part->timer, first->due_ns);
+    struct repli_batchlog *subsystem = repl->batchlog;
+    const struct repli_deferred *first = TAILQ_FIRST(&subsystem->replay_list);
+    if (first && subsystem->replays < REPLAYS_MAX && !repl->closing)
+        repli_timer_arm(repl, &subsystem->timer, first->due_ns);
 }
 
 /* Starts only one replay per timer event, so that ports that return DONE cannot cause recursion. */
 void repli_batchlog_replay_due(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_batchlog *part = repl->batchlog;
+    struct repli_batchlog *subsystem = repl->batchlog;
     (void)timer;
-    struct repli_deferred *first = TAILQ_FIRST(&part->replay_list);
-    if (first && first->due_ns <= repli_now(repl) && part->replays < REPLAYS_MAX)
+    struct repli_deferred *first = TAILQ_FIRST(&subsystem->replay_list);
+    if (first && first->due_ns <= repli_now(repl) && subsystem->replays < REPLAYS_MAX)
         replay(repl, first);
     repli_batchlog_arm(repl);
 }

@@ -44,12 +44,12 @@ static void arm_drain_timer(struct repl *repl);
 
 static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write, size_t cost)
 {
-    struct repli_writes *part = repl->writes;
-    struct repli_write_op *op = part->free_ops;
+    struct repli_writes *write_state = repl->writes;
+    struct repli_write_op *op = write_state->free_ops;
     struct base_arena arena;
     if (op) {
-        part->free_ops = op->next;
-        part->free_op_count--;
+        write_state->free_ops = op->next;
+        write_state->free_op_count--;
         arena = op->arena;
     } else {
         op = malloc(sizeof *op);
@@ -67,18 +67,18 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     op->started_ns = repli_now(repl);
     op->deadline_ns =
         op->started_ns + (write->timeout_ns ? write->timeout_ns : repl->config.write_timeout_ns);
-    op->consistency = write->what.consistency;
-    op->next = part->ops;
+    op->consistency = write->spec.consistency;
+    op->next = write_state->ops;
     if (op->next)
         op->next->prev = &op->next;
-    op->prev = &part->ops;
-    part->ops = op;
+    op->prev = &write_state->ops;
+    write_state->ops = op;
     return op;
 }
 
 static void op_free(struct repl *repl, struct repli_write_op *op)
 {
-    struct repli_writes *part = repl->writes;
+    struct repli_writes *write_state = repl->writes;
     BASE_ASSERT(!op->write);
     BASE_ASSERT(op->pending == 0);
     repli_timer_disarm(repl, &op->timer);
@@ -91,10 +91,10 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
         base_shared_release(unit->bytes);
     base_arena_reset(&op->arena);
-    if (part->free_op_count < FREE_OPS_MAX) {
-        op->next = part->free_ops;
-        part->free_ops = op;
-        part->free_op_count++;
+    if (write_state->free_op_count < FREE_OPS_MAX) {
+        op->next = write_state->free_ops;
+        write_state->free_ops = op;
+        write_state->free_op_count++;
     } else {
         base_arena_fini(&op->arena);
         free(op);
@@ -143,7 +143,7 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
         outcome->write_type = REPL_WRITE_COUNTER;
         outcome->repeat_safe = false;
         repl->client_requests--;
-    } else if (!op->settle) {
+    } else if (!op->deliver_or_hint) {
         repl->stats.write_timeouts += rc == BASE_E_TIMEOUT;
         repl->stats.write_failures += rc == BASE_E_UNKNOWN;
         repl_histogram_add(&repl->stats.write_latency, (repli_now(repl) - op->started_ns) / 1000);
@@ -159,7 +159,7 @@ static void check_unit_progress(struct repl *repl, struct repli_replica_batch *u
 {
     struct repli_write_op *op = unit->op;
     bool met = true, possible = true, open = false;
-    if (!op->write || unit->met || op->settle)
+    if (!op->write || unit->met || op->deliver_or_hint)
         return;
     for (uint16_t i = 0; i < unit->scope_count; i++) {
         const struct repli_scope *scope = &unit->scopes[i];
@@ -238,8 +238,8 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
         (member >= 0 && !repli_hints_allowed(repl, (size_t)member)))
         return;
     bool any = op->consistency == BASE_CL_ANY,
-         hold = op->write && repli_is_coordinator_only(repl) && !op->settle;
-    if (!hold && !op->settle && op->log == REPLI_LOG_NONE && !(any && op->write)) {
+         hold = op->write && repli_is_coordinator_only(repl) && !op->deliver_or_hint;
+    if (!hold && !op->deliver_or_hint && op->log == REPLI_LOG_NONE && !(any && op->write)) {
         slot->hint = REPLI_HINT_STORED; /* nothing waits for the result */
         repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,
                              unit->mutation_count, NULL, NULL);
@@ -252,7 +252,7 @@ static void slot_hint(struct repl *repl, struct repli_slot *slot)
     op->untimed = true;
     for (uint16_t i = 0; any && i < unit->scope_count; i++)
         unit->scopes[i].open++;
-    if (op->write && !op->settle) /* the client's deadline also applies to its hints */
+    if (op->write && !op->deliver_or_hint) /* the client's deadline also applies to its hints */
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
     repli_hint_put_dated(repl, slot->host_id, op->epoch, op->deferred_us, unit->body,
                          unit->mutation_count, hint_done, slot);
@@ -300,7 +300,7 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
 {
     struct repli_write_op *op = slot->unit->op;
     int member = slot_member(repl, slot);
-    struct base_slice who =
+    struct base_slice replica_name =
         member < 0 ? BASE_SLICE_LIT("a replica") : repl->ring->members[member].address;
     /* If one of several tables was dropped, the others still need the batch. Hint delivery and
      * batchlog replay skip the dropped table. */
@@ -310,7 +310,7 @@ static void note_failure(const struct repl *repl, struct repli_slot *slot, int r
         dropped || rc == BASE_E_CORRUPT || rc == BASE_E_INVALID || rc == BASE_E_VERSION;
     if (!op->failure[0])
         (void)snprintf(op->failure, sizeof op->failure, "%.*s reported: %s%s%.*s",
-                       BASE_SLICE_ARG(who), base_err_words(rc), text.len ? ": " : "",
+                       BASE_SLICE_ARG(replica_name), base_err_words(rc), text.len ? ": " : "",
                        (int)(text.len < 100 ? text.len : 100), (const char *)text.data);
 }
 
@@ -455,7 +455,7 @@ static void send_all(struct repl *repl, struct repli_write_op *op)
     BASE_ASSERT(op->pending > 0); /* the caller's reference keeps the op alive */
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next)
         unit_send(repl, unit);
-    if (op->write && op->untimed && !op->settle)
+    if (op->write && op->untimed && !op->deliver_or_hint)
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
 }
 
@@ -501,7 +501,7 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
     if (op->write) {
         const struct repli_replica_batch *unit = repli_write_unsettled(op);
         /* A client's write was already answered when its last replica was counted. */
-        BASE_ASSERT(op->settle);
+        BASE_ASSERT(op->deliver_or_hint);
         complete_write(repl, op, unit ? BASE_E_TIMEOUT : BASE_OK, unit ? unit : op->units);
     }
     if (op->logged && !op->dropped && !repli_write_unsettled(op))
@@ -555,7 +555,7 @@ static void start_log(struct repl *repl, struct repli_write_op *op)
     op->batch->done = log_done;
     op->batch->ctx = op;
     op->pending++;
-    if (repli_batch_store(repl, op->batch, write->what.mutations, write->what.mutation_count,
+    if (repli_batch_store(repl, op->batch, write->spec.mutations, write->spec.mutation_count,
                           op->deadline_ns) == REPL_PENDING) {
         repli_timer_arm(repl, &op->timer, op->deadline_ns);
         return;
@@ -582,7 +582,7 @@ void repli_write_reset_outcome(struct repl_write *write)
 {
     struct repl_outcome *outcome = &write->outcome;
     outcome->rc = BASE_OK;
-    outcome->consistency = write->what.consistency;
+    outcome->consistency = write->spec.consistency;
     outcome->required = outcome->received = outcome->alive = outcome->failures = 0;
     outcome->write_type = REPL_WRITE_SIMPLE;
     outcome->data_present = outcome->repeat_safe = false;
@@ -608,7 +608,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
                         uint64_t deadline_ns, int64_t deferred_us)
 {
     struct base_err *err = &write->outcome.err;
-    size_t cost = write->what.mutations.len + REPLI_WRITE_OP_COST;
+    size_t cost = write->spec.mutations.len + REPLI_WRITE_OP_COST;
     int rc = repli_write_check_allowed(repl, origin == BY_CLIENT, err);
     struct repli_write_op *op = NULL;
     if (rc == BASE_OK && deadline_ns && deferred_us && !repli_may_replay(repl, write, deferred_us))
@@ -626,7 +626,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         rc = op ? BASE_OK : BASE_E_NOMEM;
     }
     if (rc == BASE_OK) {
-        op->settle = origin == BY_NODE;
+        op->deliver_or_hint = origin == BY_NODE;
         op->leads = origin == BY_LEADER;
         op->deferred_us = deferred_us;
         op->again = deadline_ns > 0;
@@ -649,7 +649,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         return;
     }
     op->type = op->mutation_count == 1 ? REPL_WRITE_SIMPLE
-               : write->what.logged    ? REPL_WRITE_BATCH
+               : write->spec.logged    ? REPL_WRITE_BATCH
                                        : REPL_WRITE_UNLOGGED_BATCH;
     repl->client_requests += origin != BY_NODE;
     if (origin == BY_CLIENT) {
@@ -676,13 +676,13 @@ void repli_write_start_plain(struct repl *repl, struct repl_write *write)
 
 void repli_write_replay(struct repl *repl, struct repl_write *write, int64_t deferred_us)
 {
-    BASE_ASSERT(repl->depth > 0 && write->done && !write->what.logged &&
-                !write->what.condition.len);
+    BASE_ASSERT(repl->depth > 0 && write->done && !write->spec.logged &&
+                !write->spec.condition.len);
     repli_write_reset_outcome(write);
     start_write(repl, write, BY_NODE, 0, deferred_us);
 }
 
-void repli_write_settle(struct repl *repl, struct repl_write *write)
+void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write)
 {
     repli_write_replay(repl, write, 0);
 }
@@ -700,7 +700,7 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     struct repl_write *write = op->write;
     const uint64_t deadline_ns = op->deadline_ns;
     const int64_t deferred_us = op->deferred_us;
-    const enum origin origin = op->settle ? BY_NODE : op->leads ? BY_LEADER : BY_CLIENT;
+    const enum origin origin = op->deliver_or_hint ? BY_NODE : op->leads ? BY_LEADER : BY_CLIENT;
     op->write = NULL;
     op->dropped = true;
     repli_timer_disarm(repl, &op->timer);
@@ -773,10 +773,10 @@ static void drain_fired(struct repl *repl, struct repli_timer *timer)
 
 static void arm_drain_timer(struct repl *repl)
 {
-    struct repli_writes *part = repl->writes;
-    part->drain.fired = drain_fired;
-    if (repl->draining && part->ops && !repli_timer_is_armed(&part->drain))
-        repli_timer_arm_after(repl, &part->drain, DRAIN_POLL_NS);
+    struct repli_writes *write_state = repl->writes;
+    write_state->drain.fired = drain_fired;
+    if (repl->draining && write_state->ops && !repli_timer_is_armed(&write_state->drain))
+        repli_timer_arm_after(repl, &write_state->drain, DRAIN_POLL_NS);
 }
 
 static void writes_drain(struct repl *repl)
@@ -814,21 +814,21 @@ static void op_close(struct repl *repl, struct repli_write_op *op)
 
 static void writes_close(struct repl *repl)
 {
-    struct repli_writes *part = repl->writes;
-    if (!part)
+    struct repli_writes *write_state = repl->writes;
+    if (!write_state)
         return;
-    repli_timer_disarm(repl, &part->drain);
-    repli_timer_disarm(repl, &part->replan);
-    while (part->ops)
-        op_close(repl, part->ops);
+    repli_timer_disarm(repl, &write_state->drain);
+    repli_timer_disarm(repl, &write_state->replan);
+    while (write_state->ops)
+        op_close(repl, write_state->ops);
     repli_batch_notify_close(repl);
     repli_replica_write_close(repl);
-    for (struct repli_write_op *op; (op = part->free_ops) != NULL;) {
-        part->free_ops = op->next;
+    for (struct repli_write_op *op; (op = write_state->free_ops) != NULL;) {
+        write_state->free_ops = op->next;
         base_arena_fini(&op->arena);
         free(op);
     }
-    free(part);
+    free(write_state);
     repl->writes = NULL;
 }
 

@@ -67,13 +67,13 @@ bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t crea
 
 bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us)
 {
-    struct base_reader in = base_reader(write->what.mutations);
+    struct base_reader in = base_reader(write->spec.mutations);
     struct base_mutation m;
     struct base_slice bytes;
     size_t count = 0;
     while (repli_deferred_next(repl, &in, deferred_us, repli_now_s(repl), &m, &bytes))
         count++;
-    return count == write->what.mutation_count && !repl->is_too_old;
+    return count == write->spec.mutation_count && !repl->is_too_old;
 }
 
 /* Returns whether a majority of the members are up and none of them is ahead of this node. If the

@@ -335,9 +335,9 @@ static void written(struct repl_write *write)
 static void write_to_current_replicas(struct repl *repl, struct repli_hint_pass *pass,
                                       struct base_slice mutations, size_t count)
 {
-    pass->write.what.mutations = mutations;
-    pass->write.what.mutation_count = count;
-    pass->write.what.consistency = BASE_CL_ONE;
+    pass->write.spec.mutations = mutations;
+    pass->write.spec.mutation_count = count;
+    pass->write.spec.consistency = BASE_CL_ONE;
     pass->write.done = written;
     repli_write_replay(repl, &pass->write, pass->rewrite_deferred_us);
 }

@@ -69,9 +69,9 @@ static int find_endpoint(struct repl *repl, const struct repli_batch *batch)
 }
 
 /* Returns true if the error proves that the endpoint did not store the batch. */
-static bool is_certainly_not_stored(int rc, bool answered)
+static bool is_certainly_not_stored(int rc, bool responded)
 {
-    if (!answered)
+    if (!responded)
         return rc != BASE_E_TIMEOUT;
     return rc != BASE_E_IO && rc != BASE_E_INTERNAL && rc != BASE_E_TIMEOUT && rc != BASE_E_UNKNOWN;
 }
@@ -156,9 +156,9 @@ void repli_batch_time_put(struct repl *repl, uint8_t out[REPLI_BATCH_HEAD])
     base_put_le64(out + REPLI_BATCH_ID_LEN, (uint64_t)repl->ports.timestamp(repl->ports.ctx));
 }
 
-enum repl_answer repli_batch_store(struct repl *repl, struct repli_batch *batch,
-                                   struct base_slice mutations, size_t mutation_count,
-                                   uint64_t deadline_ns)
+enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batch,
+                                     struct base_slice mutations, size_t mutation_count,
+                                     uint64_t deadline_ns)
 {
     base_buf_init(&batch->body, SIZE_MAX);
     repli_batch_head_put(repl, batch->head);
@@ -213,81 +213,81 @@ static void notify_timer_fired(struct repl *repl, struct repli_timer *timer)
 
 static void schedule_notifications(struct repl *repl)
 {
-    struct repli_writes *part = repl->writes;
-    part->tell.fired = notify_timer_fired;
-    if (!repli_timer_is_armed(&part->tell))
-        repli_timer_arm_after(repl, &part->tell, repl->draining ? 0 : GATHER_NS);
+    struct repli_writes *subsystem = repl->writes;
+    subsystem->notify_done.fired = notify_timer_fired;
+    if (!repli_timer_is_armed(&subsystem->notify_done))
+        repli_timer_arm_after(repl, &subsystem->notify_done, repl->draining ? 0 : GATHER_NS);
 }
 
 /* Ignores the result, because an endpoint that missed the notification just replays the batches. */
 static void notify_call_done(struct repl *repl, struct repli_call *call, int rc,
                              const struct base_message *reply)
 {
-    const struct repli_notification *telling =
+    const struct repli_notification *notifications =
         BASE_CONTAINER(call, struct repli_notification, call);
     (void)rc, (void)reply;
-    if (telling->ids.len > 0)
+    if (notifications->ids.len > 0)
         schedule_notifications(repl);
 }
 
-static void tell(struct repl *repl, struct repli_notification *telling)
+static void notify_done(struct repl *repl, struct repli_notification *notifications)
 {
-    int member = ring_member_find(repl->ring, telling->host_id);
-    if (telling->ids.len == 0 || telling->call.pending)
+    int member = ring_member_find(repl->ring, notifications->host_id);
+    if (notifications->ids.len == 0 || notifications->call.pending)
         return;
-    if (repli_is_self(repl, telling->host_id)) {
-        (void)repli_batchlog_done(repl, base_buf_view(&telling->ids));
+    if (repli_is_self(repl, notifications->host_id)) {
+        (void)repli_batchlog_done(repl, base_buf_view(&notifications->ids));
     } else if (member >= 0) {
-        telling->call.done = notify_call_done;
-        repli_call_start(repl, &telling->call, repli_member_peer(repl, (size_t)member),
-                         REPL_LANE_POINT, REPL_VERB_BATCH_DONE, base_buf_view(&telling->ids),
+        notifications->call.done = notify_call_done;
+        repli_call_start(repl, &notifications->call, repli_member_peer(repl, (size_t)member),
+                         REPL_LANE_POINT, REPL_VERB_BATCH_DONE, base_buf_view(&notifications->ids),
                          repl->config.write_timeout_ns);
     }
-    base_buf_reset(&telling->ids);
+    base_buf_reset(&notifications->ids);
 }
 
 void repli_batch_notify_all(struct repl *repl)
 {
-    for (struct repli_notification *t = repl->writes->telling; t; t = t->next)
-        tell(repl, t);
+    for (struct repli_notification *t = repl->writes->notifications; t; t = t->next)
+        notify_done(repl, t);
 }
 
 void repli_batch_notify_done(struct repl *repl, struct base_uuid host_id,
                              const uint8_t id[REPLI_BATCH_ID_LEN])
 {
-    struct repli_notification *telling = repl->writes->telling;
-    while (telling && !base_uuid_equal(telling->host_id, host_id))
-        telling = telling->next;
-    if (!telling) {
-        telling = calloc(1, sizeof *telling);
-        if (!telling)
+    struct repli_notification *notifications = repl->writes->notifications;
+    while (notifications && !base_uuid_equal(notifications->host_id, host_id))
+        notifications = notifications->next;
+    if (!notifications) {
+        notifications = calloc(1, sizeof *notifications);
+        if (!notifications)
             return;
-        telling->host_id = host_id;
-        base_buf_init(&telling->ids, IDS_MAX);
-        telling->next = repl->writes->telling;
-        repl->writes->telling = telling;
+        notifications->host_id = host_id;
+        base_buf_init(&notifications->ids, IDS_MAX);
+        notifications->next = repl->writes->notifications;
+        repl->writes->notifications = notifications;
     }
-    if (base_buf_put(&telling->ids, id, REPLI_BATCH_ID_LEN) != BASE_OK)
+    if (base_buf_put(&notifications->ids, id, REPLI_BATCH_ID_LEN) != BASE_OK)
         return; /* the batch will be replayed instead */
-    if (telling->ids.len >= IDS_SOON)
-        tell(repl, telling);
+    if (notifications->ids.len >= IDS_SOON)
+        notify_done(repl, notifications);
     else
         schedule_notifications(repl);
 }
 
 bool repli_batchlog_has_pending_removals(const struct repl *repl)
 {
-    const struct repli_notification *telling = repl->writes->telling;
-    while (telling && telling->ids.len == 0 && !telling->call.pending)
-        telling = telling->next;
-    return telling != NULL;
+    const struct repli_notification *notifications = repl->writes->notifications;
+    while (notifications && notifications->ids.len == 0 && !notifications->call.pending)
+        notifications = notifications->next;
+    return notifications != NULL;
 }
 
 void repli_batch_notify_close(struct repl *repl)
 {
-    repli_timer_disarm(repl, &repl->writes->tell);
-    for (struct repli_notification *t; (t = repl->writes->telling) != NULL;) {
-        repl->writes->telling = t->next;
+    repli_timer_disarm(repl, &repl->writes->notify_done);
+    for (struct repli_notification *t; (t = repl->writes->notifications) != NULL;) {
+        repl->writes->notifications = t->next;
         repli_call_cancel(repl, &t->call);
         base_buf_fini(&t->ids);
         free(t);

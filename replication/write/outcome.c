@@ -60,15 +60,15 @@ void repli_write_explain(const struct repl *repl, const struct repli_write_op *o
 int repli_write_failure(const struct repli_replica_batch *unit)
 {
     for (uint16_t i = 0; i < unit->scope_count; i++) {
-        unsigned asked = 0, failed = 0;
+        unsigned contacted = 0, failed = 0;
         for (uint16_t j = 0; j < unit->slot_count; j++) {
             const struct repli_slot *slot = &unit->slots[j];
             if ((slot->scopes[0] != i && slot->scopes[1] != i) || slot->state == REPLI_SLOT_DEAD)
                 continue;
-            asked++;
+            contacted++;
             failed += slot->state == REPLI_SLOT_FAILED;
         }
-        if (failed > 0 && asked - failed < unit->scopes[i].required)
+        if (failed > 0 && contacted - failed < unit->scopes[i].required)
             return BASE_E_UNKNOWN;
     }
     return BASE_E_TIMEOUT;
@@ -77,7 +77,7 @@ int repli_write_failure(const struct repli_replica_batch *unit)
 /* Returns true if every replica has the unit or will get it from a hint. A replica that is not
  * eligible for a hint is skipped if the consistency level is met. While the range moves, the level
  * must be met among the old and among the new replicas, because either set may be dropped. */
-static bool unit_is_settled(const struct repli_replica_batch *unit)
+static bool is_delivered_or_hinted(const struct repli_replica_batch *unit)
 {
     bool is_met = true;
     for (uint16_t i = 0; i < unit->scope_count; i++)
@@ -95,7 +95,7 @@ static bool unit_is_settled(const struct repli_replica_batch *unit)
 const struct repli_replica_batch *repli_write_unsettled(const struct repli_write_op *op)
 {
     const struct repli_replica_batch *unit = op->units;
-    while (unit && unit_is_settled(unit))
+    while (unit && is_delivered_or_hinted(unit))
         unit = unit->next;
     return unit;
 }

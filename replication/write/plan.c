@@ -49,7 +49,7 @@ static int find_table(struct planner *p, const struct base_uuid *id)
         return refuse(
             p, BASE_E_STALE,
             "a target table was dropped, or dropped and recreated; prepare the statement again");
-    if (base_table_has_counters(p->table) && !p->op->settle && !p->op->leads)
+    if (base_table_has_counters(p->table) && !p->op->deliver_or_hint && !p->op->leads)
         return refuse(p, BASE_E_INVALID, /* a client's counter delta must not be stored as is */
                       "Counter and non-counter mutations cannot exist in the same batch");
     const struct base_keyspace *keyspace =
@@ -295,13 +295,13 @@ static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
     struct repli_need need;
     int rc =
         repli_need_of(p->repl, unit->placement, p->op->consistency, true, &need, &p->outcome->err);
-    if (rc == BASE_OK && !p->op->settle && !p->op->leads)
+    if (rc == BASE_OK && !p->op->deliver_or_hint && !p->op->leads)
         rc = repli_check_alive(p->repl, &need, unit->placement, unit->range, true, p->outcome);
     if (rc == BASE_OK)
         rc = add_scopes(p, unit, &need);
     if (rc == BASE_OK)
         rc = add_slots(p, unit, &need);
-    if (rc == BASE_OK && p->op->consistency == BASE_CL_ANY && !p->op->settle)
+    if (rc == BASE_OK && p->op->consistency == BASE_CL_ANY && !p->op->deliver_or_hint)
         rc = check_any(p, unit);
     return rc;
 }
@@ -311,7 +311,7 @@ static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
  * store is still reading it. */
 static int gather_unit(struct planner *p, struct repli_replica_batch *unit)
 {
-    struct base_shared *bytes = p->op->write->what.bytes;
+    struct base_shared *bytes = p->op->write->spec.bytes;
     size_t head = p->op->log == REPLI_LOG_REPLICAS ? REPLI_BATCH_HEAD : 0;
     struct base_buf message;
     if (bytes && !head && !unit->segments->next) {
@@ -343,7 +343,7 @@ static enum repli_log log_of(const struct repli_write_op *op)
 {
     const struct repli_replica_batch *first = op->units;
     unsigned living = 0;
-    if (!op->write->what.logged || op->partition_count < 2 ||
+    if (!op->write->spec.logged || op->partition_count < 2 ||
         (op->unit_count == 1 && first->slot_count == 1))
         return REPLI_LOG_NONE;
     for (uint16_t i = 0; i < first->slot_count; i++)
@@ -355,7 +355,7 @@ static enum repli_log log_of(const struct repli_write_op *op)
 
 static int check_batch_size(const struct planner *p)
 {
-    const size_t len = p->op->write->what.mutations.len, max = p->repl->config.batch_size_max;
+    const size_t len = p->op->write->spec.mutations.len, max = p->repl->config.batch_size_max;
     if (!p->logged || p->op->is_local || len <= max)
         return BASE_OK;
     return base_err_set(&p->outcome->err, BASE_E_INVALID,
@@ -368,10 +368,10 @@ int repli_write_plan(struct repl *repl, struct repli_write_op *op, struct repl_o
 {
     BASE_ASSERT(op->unit_count == 0 && op->write);
     struct planner p = {
-        .repl = repl, .op = op, .outcome = outcome, .logged = op->write->what.logged};
+        .repl = repl, .op = op, .outcome = outcome, .logged = op->write->spec.logged};
     op->epoch = repl_epoch(repl);
     p.units.arena = &op->arena;
-    int rc = sort_mutations(&p, op->write->what.mutations, op->write->what.mutation_count);
+    int rc = sort_mutations(&p, op->write->spec.mutations, op->write->spec.mutation_count);
     for (struct repli_replica_batch *unit = op->units; rc == BASE_OK && unit; unit = unit->next)
         rc = add_replicas(&p, unit);
     for (struct repli_replica_batch *unit = op->units; unit; unit = unit->next) {

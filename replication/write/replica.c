@@ -37,11 +37,11 @@ struct repli_replica_op {
 
 static struct repli_replica_op *op_new(struct repl *repl)
 {
-    struct repli_writes *part = repl->writes;
-    struct repli_replica_op *op = part->free_replica_ops;
+    struct repli_writes *subsystem = repl->writes;
+    struct repli_replica_op *op = subsystem->free_replica_ops;
     if (op) {
-        part->free_replica_ops = op->next;
-        part->free_replica_op_count--;
+        subsystem->free_replica_ops = op->next;
+        subsystem->free_replica_op_count--;
     } else {
         op = malloc(sizeof *op);
         if (!op)
@@ -59,12 +59,12 @@ static struct repli_replica_op *op_new(struct repl *repl)
 
 static void op_free(struct repl *repl, struct repli_replica_op *op)
 {
-    struct repli_writes *part = repl->writes;
+    struct repli_writes *subsystem = repl->writes;
     base_buf_fini(&op->own);
-    if (part->free_replica_op_count < FREE_OPS_MAX) {
-        op->next = part->free_replica_ops;
-        part->free_replica_ops = op;
-        part->free_replica_op_count++;
+    if (subsystem->free_replica_op_count < FREE_OPS_MAX) {
+        op->next = subsystem->free_replica_ops;
+        subsystem->free_replica_ops = op;
+        subsystem->free_replica_op_count++;
     } else {
         free(op);
     }
@@ -72,12 +72,12 @@ static void op_free(struct repl *repl, struct repli_replica_op *op)
 
 void repli_replica_write_close(struct repl *repl)
 {
-    struct repli_writes *part = repl->writes;
-    for (struct repli_replica_op *op; (op = part->free_replica_ops) != NULL;) {
-        part->free_replica_ops = op->next;
+    struct repli_writes *subsystem = repl->writes;
+    for (struct repli_replica_op *op; (op = subsystem->free_replica_ops) != NULL;) {
+        subsystem->free_replica_ops = op->next;
         free(op);
     }
-    part->free_replica_op_count = 0;
+    subsystem->free_replica_op_count = 0;
 }
 
 /* Returns true if the message is a hint or a repair, not a coordinator's original write. */

@@ -21,7 +21,7 @@ void repli_write_lead(struct repl *repl, struct repl_write *write);
  * chosen by Paxos. Works like repl_write_start(), but succeeds only when every replica has
  * acknowledged the write or has a stored hint. Replicas that are not eligible for a hint (hint
  * window exceeded, handoff disabled) are ignored if the consistency level is met. */
-void repli_write_settle(struct repl *repl, struct repl_write *write);
+void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write);
 /* Returns true if repli_deferred_next() accepts all mutations of the write and this node's data is
  * not older than the purge horizon. An epoch that the node has just learned may have moved the
  * horizon past the mutations. */
@@ -31,7 +31,7 @@ bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t
  * yet, they are dated as old as that data, so they are discarded if the purge horizon has passed
  * it. */
 int64_t repli_date_view_updates(struct repl *repl, struct base_slice updates);
-/* Writes mutations from hints or the batchlog as repli_write_settle() does. `deferred_us` is the
+/* Writes mutations from hints or the batchlog as repli_write_deliver_or_hint() does. `deferred_us` is the
  * wall-clock time at which the oldest of them was first deferred. Hints that result from the write
  * inherit that time. If the write must be replanned and repli_deferred_next() no longer accepts all
  * of its mutations, it fails, and the caller filters them again at its next attempt. */

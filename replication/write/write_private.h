@@ -139,11 +139,12 @@ struct repli_write_op {
     size_t mutation_count;
     int consistency;
     enum repl_write_type type;
-    bool settle;   /* completes when every replica has acknowledged or has a hint, not at a level */
-    bool leads;    /* counter write that the local replica has already applied */
-    bool is_local; /* this node is the only replica of all mutations */
-    bool untimed;  /* an operation in flight has no timer of its own */
-    bool outdated; /* a replica reported that ownership has changed since planning */
+    bool
+        deliver_or_hint; /* completes when every replica has acknowledged or has a hint, not at a level */
+    bool leads;          /* counter write that the local replica has already applied */
+    bool is_local;       /* this node is the only replica of all mutations */
+    bool untimed;        /* an operation in flight has no timer of its own */
+    bool outdated;       /* a replica reported that ownership has changed since planning */
     bool is_delayed; /* nothing is sent; it is planned again after repli_gossip_allows_writes */
     bool dropped;    /* replanned, and replaced by another op */
     bool again;      /* this op replaces a dropped one */
@@ -169,7 +170,7 @@ void repli_write_explain(const struct repl *repl, const struct repli_write_op *o
  * errors alone rule it out, otherwise TIMEOUT. */
 int repli_write_failure(const struct repli_replica_batch *unit);
 /* Returns the first unit that some replica has not acknowledged and will not receive as a hint, or
- * NULL if there is none. Ignores the replicas that repli_write_settle() ignores. */
+ * NULL if there is none. Ignores the replicas that repli_write_deliver_or_hint() ignores. */
 const struct repli_replica_batch *repli_write_unsettled(const struct repli_write_op *op);
 
 /* Returns whether a deferred mutation was accepted before the table's last TRUNCATE. The store
@@ -222,8 +223,8 @@ struct repli_writes {
     uint64_t drained_ns;
     uint64_t confirmed_until_ns; /* until then, view updates need no date (deferred_mutations.c) */
     struct repli_notification
-        *telling; /* pending BATCH_DONE notifications, one per endpoint (logged_batch.c) */
-    struct repli_timer tell;
+        *notifications; /* pending BATCH_DONE notifications, one per endpoint (logged_batch.c) */
+    struct repli_timer notify_done;
     size_t free_op_count;
     struct repli_replica_op *free_replica_ops;
     size_t free_replica_op_count;
@@ -233,9 +234,9 @@ struct repli_writes {
 
 /* Stores the mutations on two live batchlog endpoints. Returns PENDING if batch->done will be
  * called from a later event, or DONE if batch->rc already holds the result. */
-enum repl_answer repli_batch_store(struct repl *repl, struct repli_batch *batch,
-                                   struct base_slice mutations, size_t mutation_count,
-                                   uint64_t deadline_ns);
+enum repl_progress repli_batch_store(struct repl *repl, struct repli_batch *batch,
+                                     struct base_slice mutations, size_t mutation_count,
+                                     uint64_t deadline_ns);
 /* Notifies the endpoints that stored the batch that they can delete it. */
 void repli_batch_notify_endpoints(struct repl *repl, struct repli_batch *batch);
 /* Cancels the batch's RPCs and frees its contents, but not the struct. */

@@ -30,7 +30,7 @@ enum {
     WORKER_STACK_SIZE = 8 << 20,
     COMMANDS_MAX = 16,
     ARGS_MAX = 16,
-    ANSWER_SIZE_MAX = 64 << 20
+    RESPONSE_SIZE_MAX = 64 << 20
 };
 
 /* The language of the statements in a request's body. NO_LANGUAGE denotes a nodetool command. */
@@ -38,10 +38,10 @@ enum language { NO_LANGUAGE, CQL, SQL };
 
 /* A nodetool command or statement request, from its arrival until its response is sent. */
 struct command {
-    struct net_task answer;
+    struct net_task response_task;
     struct serveri_api *api;
     struct net_http_request *request;
-    struct serveri_sender asker;
+    struct serveri_sender sender;
     char name[64];
     enum language language;
     char args_text[4096];
@@ -72,7 +72,7 @@ struct serveri_api {
 
 static void free_command(struct command *command)
 {
-    nodei_principal_release(command->asker.principal);
+    nodei_principal_release(command->sender.principal);
     base_buf_fini(&command->json);
     free(command);
 }
@@ -89,16 +89,16 @@ static int check_rights(const struct command *command, struct base_err *err)
     if (!command->is_post)
         return BASE_OK;
     int rc = serveri_sender_check(
-        &command->asker, command->language == CQL ? NODEI_RIGHTS_ORDINARY : NODEI_RIGHTS_SUPERUSER,
+        &command->sender, command->language == CQL ? NODEI_RIGHTS_ORDINARY : NODEI_RIGHTS_SUPERUSER,
         err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", command->name);
 }
 
 /* Worker threads. */
 
-static void answer_command(struct net_task *task)
+static void respond_to_command(struct net_task *task)
 {
-    struct command *command = BASE_CONTAINER(task, struct command, answer);
+    struct command *command = BASE_CONTAINER(task, struct command, response_task);
     struct serveri_api *api = command->api;
     pthread_mutex_lock(&api->lock);
     api->unanswered--;
@@ -129,7 +129,7 @@ static struct command *take_command(struct serveri_api *api)
 static int execute_command(struct command *command)
 {
     struct serveri_api *api = command->api;
-    struct nodei_principal *principal = command->asker.principal;
+    struct nodei_principal *principal = command->sender.principal;
     int rc = check_rights(command, &command->err);
     if (rc != BASE_OK)
         return rc;
@@ -158,7 +158,7 @@ static void *run_worker(void *ctx)
         bool is_long = command->is_long;
         pthread_mutex_unlock(&api->lock);
         command->rc = execute_command(command);
-        net_loop_post(api->loop, &command->answer);
+        net_loop_post(api->loop, &command->response_task);
         pthread_mutex_lock(&api->lock);
         /* No signal is needed: this worker rechecks the queue for a waiting long command. */
         api->long_running -= is_long;
@@ -228,13 +228,13 @@ static int split_args(struct command *command, struct base_slice text, struct ba
 /* Continues run_command() once the sender's rights are current. */
 static void dispatch_command(struct nodei_role_wait *wait)
 {
-    struct command *command = BASE_CONTAINER(wait, struct command, asker.wait);
+    struct command *command = BASE_CONTAINER(wait, struct command, sender.wait);
     struct serveri_api *api = command->api;
     struct net_http_request *request = command->request;
     struct base_slice args = net_http_param(request, "args");
     struct base_err err = {0};
     int rc;
-    if (command->asker.has_secret || command->asker.principal)
+    if (command->sender.has_secret || command->sender.principal)
         net_http_set_connection_kind(request, NET_HTTP_AUTHENTICATED);
     if ((nodei_admin_changes(command->name, args.len > 0) || command->language) &&
         !command->is_post)
@@ -279,11 +279,11 @@ static void run_command(struct serveri_api *api, struct net_http_request *reques
                                                             : NO_LANGUAGE;
     command->api = api;
     command->request = request;
-    command->answer.run = answer_command;
+    command->response_task.run = respond_to_command;
     command->is_post = is_post(request);
     command->is_long = command->language == SQL || nodei_admin_is_long(command->name);
-    base_buf_init(&command->json, ANSWER_SIZE_MAX);
-    serveri_logins_identify(api->logins, request, &command->asker, dispatch_command);
+    base_buf_init(&command->json, RESPONSE_SIZE_MAX);
+    serveri_logins_identify(api->logins, request, &command->sender, dispatch_command);
 }
 
 /* Handles the routes that need no worker: login, logout, session and commands. Returns false if
@@ -316,7 +316,7 @@ static bool handle_without_worker(struct serveri_api *api, struct net_http_reque
 /* Handles the health checks. /healthz succeeds if the store accepts writes. /readyz (`ready` is
  * true) succeeds if this node is a member of its cluster, none of its degraded states makes it
  * unready, and its peers have marked it UP. */
-static void answer_health(struct serveri_api *api, struct net_http_request *request, bool ready)
+static void respond_to_health(struct serveri_api *api, struct net_http_request *request, bool ready)
 {
     struct base_err err = {0};
     struct base_degraded report;
@@ -345,9 +345,9 @@ static void handle(struct serveri_api *api, struct net_http_request *request)
                      BASE_SLICE_ARG(method));
         net_http_respond_error(request, &err);
     } else if (get && base_slice_equal(path, BASE_SLICE_LIT("/healthz"))) {
-        answer_health(api, request, false);
+        respond_to_health(api, request, false);
     } else if (get && base_slice_equal(path, BASE_SLICE_LIT("/readyz"))) {
-        answer_health(api, request, true);
+        respond_to_health(api, request, true);
     } else if (get && base_slice_equal(path, BASE_SLICE_LIT("/metrics"))) {
         serveri_http_metrics(api->node, request);
     } else if (path.len > sizeof prefix - 1 && memcmp(path.data, prefix, sizeof prefix - 1) == 0) {
@@ -413,7 +413,7 @@ static bool stop_api(struct serveri_api *api)
     for (struct command *next; queue; queue = next) {
         next = queue->next;
         queue->rc = base_err_set(&queue->err, BASE_E_CLOSED, "the node is stopping");
-        answer_command(&queue->answer);
+        respond_to_command(&queue->response_task);
     }
     pthread_mutex_lock(&api->lock);
     bool idle = api->unanswered == 0;

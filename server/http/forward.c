@@ -20,7 +20,7 @@
 #include "replication/replication.h"
 #include "server/http/http_private.h"
 
-enum { FORWARDS_MAX = 64, ANSWER_SIZE_MAX = 64 << 20, URL_SIZE_MAX = 16384 };
+enum { FORWARDS_MAX = 64, RESPONSE_SIZE_MAX = 64 << 20, URL_SIZE_MAX = 16384 };
 /* The same timeouts as in the command-line program (cli/). A compaction may take an hour, whereas a
  * read-only command is quick. */
 enum { CHANGE_TIMEOUT_MS = 3600 * 1000, READ_TIMEOUT_MS = 10 * 1000 };
@@ -49,7 +49,7 @@ static void forward_free(struct forward *f)
         f->next->prev = f->prev;
     f->owner->count--;
     base_buf_fini(&f->url);
-    base_buf_fini(&f->call.answer);
+    base_buf_fini(&f->call.response_body);
     explicit_bzero(f->token, sizeof f->token);
     free(f);
 }
@@ -59,7 +59,7 @@ static void call_done(struct net_http_call *call)
     struct forward *f = BASE_CONTAINER(call, struct forward, call);
     if (call->rc == BASE_OK)
         net_http_respond(f->request, call->status, "application/json",
-                         base_buf_view(&call->answer));
+                         base_buf_view(&call->response_body));
     else
         net_http_respond_error(f->request, &call->error);
     forward_free(f);
@@ -124,7 +124,7 @@ static int start(struct serveri_forwards *forwards, struct net_http_request *req
     forwards->first = f;
     forwards->count++;
     base_buf_init(&f->url, URL_SIZE_MAX);
-    base_buf_init(&f->call.answer, ANSWER_SIZE_MAX);
+    base_buf_init(&f->call.response_body, RESPONSE_SIZE_MAX);
     snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(member->address));
     rc = put_url(f, member, command);
     if (rc != BASE_OK)
@@ -136,7 +136,7 @@ static int start(struct serveri_forwards *forwards, struct net_http_request *req
         f->call.url = (const char *)f->url.data;
         f->call.tls = nodei_cluster_tls(&forwards->cluster->node->settings);
         f->call.timeout_ms = post ? CHANGE_TIMEOUT_MS : READ_TIMEOUT_MS;
-        f->call.body_size_max = ANSWER_SIZE_MAX;
+        f->call.body_size_max = RESPONSE_SIZE_MAX;
         f->call.done = call_done;
         rc = net_http_client_start(forwards->client, &f->call, err);
     }

@@ -24,7 +24,7 @@ struct serveri_sender {
 };
 /* Checks rights like nodei_principal_check(), but rejects an anonymous sender with
  * BASE_E_UNAUTHORIZED. Any thread may call it. */
-BASE_MUST int serveri_sender_check(const struct serveri_sender *asker, enum nodei_rights needed,
+BASE_MUST int serveri_sender_check(const struct serveri_sender *sender, enum nodei_rights needed,
                                    struct base_err *err);
 
 struct serveri_logins;
@@ -34,10 +34,10 @@ struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster);
  * that, `logins` may be freed. */
 void serveri_logins_stop(struct serveri_logins *logins);
 void serveri_logins_free(struct serveri_logins *logins);
-/* Fills the zeroed `asker` from the request's bearer token, and reports an unknown token as a
+/* Fills the zeroed `sender` from the request's bearer token, and reports an unknown token as a
  * failed login. Calls `done` with `&asker->wait`, now or later, when its rights are current. */
 void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
-                             struct serveri_sender *asker,
+                             struct serveri_sender *sender,
                              void (*done)(struct nodei_role_wait *wait));
 /* Handlers for POST login, POST logout and GET session, in this order. Each sends the response, now
  * or later. */

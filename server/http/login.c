@@ -135,49 +135,49 @@ static void report_failure(struct serveri_logins *logins, const struct net_http_
     nodei_login_report_failure(logins->cluster->node, method, address, role, cause);
 }
 
-/* Fills the zeroed `asker`. Returns its session, or NULL if it has none. */
+/* Fills the zeroed `sender`. Returns its session, or NULL if it has none. */
 static struct session *check_token(struct serveri_logins *logins,
                                    const struct net_http_request *request,
-                                   struct serveri_sender *asker)
+                                   struct serveri_sender *sender)
 {
     if (!net_http_header(request, "Authorization").data)
         return NULL;
-    asker->has_secret = net_token_in_request(request, logins->cluster->token) ||
-                        nodei_cluster_secret_in_request(logins->cluster->node, request);
-    struct session *session = asker->has_secret ? NULL : find_session(logins, request);
-    if (!asker->has_secret && !session)
+    sender->has_secret = net_token_in_request(request, logins->cluster->token) ||
+                         nodei_cluster_secret_in_request(logins->cluster->node, request);
+    struct session *session = sender->has_secret ? NULL : find_session(logins, request);
+    if (!sender->has_secret && !session)
         report_failure(logins, request, NODEI_LOGIN_TOKEN, "", "the token is wrong or has expired");
     return session;
 }
 
 void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
-                             struct serveri_sender *asker,
+                             struct serveri_sender *sender,
                              void (*done)(struct nodei_role_wait *wait))
 {
     const uint64_t now = net_loop_now(logins->cluster->loop).ns;
-    struct session *session = check_token(logins, request, asker);
+    struct session *session = check_token(logins, request, sender);
     if (session) {
         session->used_ns = now;
-        asker->principal = nodei_principal_acquire(session->principal);
+        sender->principal = nodei_principal_acquire(session->principal);
     }
-    asker->wait.done = done;
-    if (nodei_principal_is_current(asker->principal, now))
-        done(&asker->wait);
+    sender->wait.done = done;
+    if (nodei_principal_is_current(sender->principal, now))
+        done(&sender->wait);
     else
-        nodei_principal_await(asker->principal, now, &asker->wait);
+        nodei_principal_await(sender->principal, now, &sender->wait);
 }
 
-static enum nodei_rights get_rights(const struct serveri_sender *asker)
+static enum nodei_rights get_rights(const struct serveri_sender *sender)
 {
-    return asker->has_secret || asker->principal ? nodei_principal_get_rights(asker->principal)
-                                                 : NODEI_RIGHTS_NONE;
+    return sender->has_secret || sender->principal ? nodei_principal_get_rights(sender->principal)
+                                                   : NODEI_RIGHTS_NONE;
 }
 
-int serveri_sender_check(const struct serveri_sender *asker, enum nodei_rights needed,
+int serveri_sender_check(const struct serveri_sender *sender, enum nodei_rights needed,
                          struct base_err *err)
 {
-    if (asker->has_secret || asker->principal)
-        return nodei_principal_check(asker->principal, needed, err);
+    if (sender->has_secret || sender->principal)
+        return nodei_principal_check(sender->principal, needed, err);
     return base_err_set(err, BASE_E_UNAUTHORIZED,
                         "authentication required: send the token from the data directory's private "
                         "token file (Authorization: Bearer …)");
@@ -186,9 +186,9 @@ int serveri_sender_check(const struct serveri_sender *asker, enum nodei_rights n
 /* Responses. */
 
 static void respond_with_session(struct serveri_logins *logins, struct net_http_request *request,
-                                 const struct serveri_sender *asker, const char *token)
+                                 const struct serveri_sender *sender, const char *token)
 {
-    const enum nodei_rights rights = get_rights(asker);
+    const enum nodei_rights rights = get_rights(sender);
     struct base_buf json;
     struct base_json_writer w;
     base_buf_init(&json, 4096);
@@ -204,7 +204,7 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     base_json_bool(&w, rights == NODEI_RIGHTS_SUPERUSER);
     base_json_key(&w, "role");
     base_json_str(&w,
-                  asker->principal && rights != NODEI_RIGHTS_NONE ? asker->principal->role : "");
+                  sender->principal && rights != NODEI_RIGHTS_NONE ? sender->principal->role : "");
     base_json_key(&w, "roles_log_in");
     base_json_bool(&w, nodei_auth_is_required(logins->cluster->node));
     base_json_close_object(&w);
@@ -221,16 +221,16 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
 }
 
 struct session_query {
-    struct serveri_sender asker;
+    struct serveri_sender sender;
     struct serveri_logins *logins;
     struct net_http_request *request;
 };
 
-static void answer_session_query(struct nodei_role_wait *wait)
+static void respond_to_session_query(struct nodei_role_wait *wait)
 {
-    struct session_query *query = BASE_CONTAINER(wait, struct session_query, asker.wait);
-    respond_with_session(query->logins, query->request, &query->asker, NULL);
-    nodei_principal_release(query->asker.principal);
+    struct session_query *query = BASE_CONTAINER(wait, struct session_query, sender.wait);
+    respond_with_session(query->logins, query->request, &query->sender, NULL);
+    nodei_principal_release(query->sender.principal);
     free(query);
 }
 
@@ -246,16 +246,16 @@ void serveri_logins_describe_session(struct serveri_logins *logins,
     }
     query->logins = logins;
     query->request = request;
-    serveri_logins_identify(logins, request, &query->asker, answer_session_query);
+    serveri_logins_identify(logins, request, &query->sender, respond_to_session_query);
 }
 
 void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *request)
 {
-    struct serveri_sender asker = {0};
-    struct session *session = check_token(logins, request, &asker);
+    struct serveri_sender sender = {0};
+    struct session *session = check_token(logins, request, &sender);
     if (session)
         end_session(session);
-    respond_with_session(logins, request, &asker, NULL);
+    respond_with_session(logins, request, &sender, NULL);
 }
 
 /* Logging in. */
@@ -263,13 +263,13 @@ void serveri_logins_end(struct serveri_logins *logins, struct net_http_request *
 static void login_done(struct nodei_login *ended)
 {
     struct login *l = BASE_CONTAINER(ended, struct login, login);
-    const struct serveri_sender asker = {.principal = ended->principal};
+    const struct serveri_sender sender = {.principal = ended->principal};
     const struct session *session =
         ended->rc == BASE_OK ? add_session(l->logins, ended->principal) : NULL;
     l->logins->in_flight--;
     if (session) {
         net_http_set_connection_kind(l->request, NET_HTTP_AUTHENTICATED);
-        respond_with_session(l->logins, l->request, &asker, session->token);
+        respond_with_session(l->logins, l->request, &sender, session->token);
     } else {
         if (ended->rc == BASE_OK)
             base_err_set(&ended->err, BASE_E_OVERLOADED,

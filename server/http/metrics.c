@@ -10,7 +10,7 @@
 #include "node/core/core.h"
 #include "server/http/http_private.h"
 
-enum { ANSWER_SIZE_MAX = 64 << 20 };
+enum { RESPONSE_SIZE_MAX = 64 << 20 };
 
 /* The response being built. The samples of a metric family are consecutive and follow its HELP and
  * TYPE lines; `family` is the current one. */
@@ -54,8 +54,9 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
 static const char by_value[] = "";
 
 static const struct name {
-    const char *ours, *theirs; /* without the prefixes "ringlet_" and "cassandra_" */
-    const char *labels;        /* NULL: unchanged; by_value: translated by labels_of() */
+    const char *ringlet_name,
+        *cassandra_name; /* without the prefixes "ringlet_" and "cassandra_" */
+    const char *labels;  /* NULL: unchanged; by_value: translated by labels_of() */
     double factor;
 } names[] = {
     {"block_cache_bytes", "cache_size", "cache=\"ChunkCache\"", 1},
@@ -92,9 +93,9 @@ static const struct name {
     {"table_writes_total", "table_writelatency", NULL, 1},
 };
 
-static int compare(const void *ours, const void *name)
+static int compare(const void *ringlet_name, const void *name)
 {
-    return strcmp(ours, ((const struct name *)name)->ours);
+    return strcmp(ringlet_name, ((const struct name *)name)->ringlet_name);
 }
 
 /* Translates a label such as type="read" to Cassandra's labels. Returns NULL if there is no
@@ -116,32 +117,32 @@ static const char *labels_of(const char *labels)
     return NULL;
 }
 
-static int put_cassandra(void *ctx, const char *ours, const char *labels, double value)
+static int put_cassandra(void *ctx, const char *ringlet_name, const char *labels, double value)
 {
     struct exposition *e = ctx;
-    const struct name *name =
-        bsearch(ours + strlen("ringlet_"), names, BASE_COUNT(names), sizeof names[0], compare);
+    const struct name *name = bsearch(ringlet_name + strlen("ringlet_"), names, BASE_COUNT(names),
+                                      sizeof names[0], compare);
     int rc = BASE_OK;
     if (name && name->labels)
         labels = name->labels == by_value ? labels_of(labels) : name->labels;
     if (!name || !labels) /* Cassandra has no equivalent */
         return BASE_OK;
-    if (strcmp(e->family, name->theirs) != 0) {
-        snprintf(e->family, sizeof e->family, "%s", name->theirs);
+    if (strcmp(e->family, name->cassandra_name) != 0) {
+        snprintf(e->family, sizeof e->family, "%s", name->cassandra_name);
         rc = base_buf_printf(&e->text, "# HELP cassandra_%s %s\n# TYPE cassandra_%s untyped\n",
-                             name->theirs, ours, name->theirs);
+                             name->cassandra_name, ringlet_name, name->cassandra_name);
     }
     if (rc != BASE_OK)
         return rc;
     return base_buf_printf(&e->text,
                            labels[0] ? "cassandra_%s{%s} %.17g\n" : "cassandra_%s%s %.17g\n",
-                           name->theirs, labels, name->factor * value);
+                           name->cassandra_name, labels, name->factor * value);
 }
 
 void serveri_http_metrics(struct node *node, struct net_http_request *request)
 {
     struct exposition e = {.family = ""};
-    base_buf_init(&e.text, ANSWER_SIZE_MAX);
+    base_buf_init(&e.text, RESPONSE_SIZE_MAX);
     int rc = node_metrics(node, put_metric, &e);
     if (rc == BASE_OK && node->settings.cassandra_metric_names)
         rc = node_metrics(node, put_cassandra, &e);

@@ -60,7 +60,7 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     conn->stream.ready = serveri_conn_ready;
     conn->port = peer->port;
     conn->opened_ns = net_loop_now(native->loop).ns;
-    conn->typical_answer = KEEP_SIZE; /* initial estimate */
+    conn->typical_response_size = KEEP_SIZE; /* initial estimate */
     nodei_client_init_on_loop(&conn->client, native->node);
     conn->reader.may_read = serveri_conn_may_read;
     conn->client.reader = &conn->reader;

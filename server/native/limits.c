@@ -26,9 +26,9 @@ enum { SHARE_MIN = 128 << 10, EXEMPT_BYTES = 32 << 10 };
 
 /* Addresses. */
 
-static size_t share_of(size_t total, uint64_t asked)
+static size_t share_of(size_t total, uint64_t requested)
 {
-    size_t share = asked == 0 ? total / 2 : asked < total ? (size_t)asked : total;
+    size_t share = requested == 0 ? total / 2 : requested < total ? (size_t)requested : total;
     return share < SHARE_MIN ? SHARE_MIN : share;
 }
 
@@ -263,14 +263,14 @@ void serveri_limits_resume(struct serveri_native *native)
         struct serveri_native_conn *conn = TAILQ_FIRST(&a->waiting);
         unqueue_address(limits, a);
         queue_address(limits, a); /* moves it to the back */
-        enum serveri_capacity room = serveri_conn_check_capacity(conn);
-        if (room == SERVERI_CAPACITY_SHARED_FULL && ++refused >= limits->waiting_addresses)
+        enum serveri_capacity capacity = serveri_conn_check_capacity(conn);
+        if (capacity == SERVERI_CAPACITY_SHARED_FULL && ++refused >= limits->waiting_addresses)
             break;
-        if (room == SERVERI_CAPACITY_SHARED_FULL)
+        if (capacity == SERVERI_CAPACITY_SHARED_FULL)
             continue;
         refused = 0;
         serveri_limits_dequeue(conn);
-        if (room == SERVERI_CAPACITY_OK)
+        if (capacity == SERVERI_CAPACITY_OK)
             serveri_conn_resume(conn);
         else
             conn->held_back = true;

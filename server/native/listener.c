@@ -354,7 +354,7 @@ static const struct nodei_client_view view = {view_stats, view_clients, view_pre
 
 /* Opens the listener when the node becomes a member and stops it when the node has drained. A
  * daemon exits if it cannot open the listener. */
-static void look(struct nodei_cluster *cluster)
+static void on_state_change(struct nodei_cluster *cluster)
 {
     struct base_err err = {0};
     struct serveri_native *native = serveri_native_get_state(cluster);
@@ -387,4 +387,4 @@ static void close_native(struct nodei_cluster *cluster)
 }
 
 const struct nodei_service serveri_native_service = {
-    .check = check, .look = look, .stop = stop, .close = close_native};
+    .check = check, .on_state_change = on_state_change, .stop = stop, .close = close_native};

@@ -113,7 +113,7 @@ struct serveri_native_request {
     int16_t stream;
     uint8_t opcode;
     unsigned tries;
-    size_t counted, answer_counted;     /* bytes charged to the two pools */
+    size_t counted, response_counted;   /* bytes charged to the two pools */
     size_t arena_at_start;              /* size of `arena` before execution */
     struct base_buf body;               /* a copy, as the receive buffer is shared */
     struct base_arena arena;            /* for parsing and execution */
@@ -137,11 +137,11 @@ struct serveri_native_request {
     struct serveri_prepared **batch_entries; /* BATCH: per statement, NULL for text */
     struct cql_batch_item *batch_items;
     bool away; /* running on the offload thread */
-    /* `room` is the size in bytes that the arena may reach while a batch is prepared. `alone` is
+    /* `capacity` is the size in bytes that the arena may reach while a batch is prepared. `is_only_request` is
      * set if the client's address has no other request admitted, so that a retry would get no
      * more. */
-    size_t room;
-    bool alone;
+    size_t capacity;
+    bool is_only_request;
 };
 
 /* Memory accounting and backpressure (limits.c). */
@@ -262,8 +262,8 @@ struct serveri_native_conn {
      * client is disconnected as too slow. `due_ns` is 0 if no output is pending. */
     uint64_t written_total, due_total, due_ns;
     struct serveri_native_request *requests;
-    uint32_t request_count;  /* requests in progress */
-    uint32_t typical_answer; /* moving average of the response size in bytes */
+    uint32_t request_count;         /* requests in progress */
+    uint32_t typical_response_size; /* moving average of the response size in bytes */
     uint64_t requests_total;
     uint64_t long_turn; /* fair queueing state for node/cluster/offload.h */
     struct serveri_prepared_known known_prepared;
@@ -381,8 +381,8 @@ struct serveri_native {
     struct net_hook flush;
     struct net_timer again; /* resumes waiting connections */
     struct net_timer sweep;
-    uint64_t turn_ns;        /* start of a loop iteration */
-    size_t turn_work;        /* work spent on long messages in it */
+    uint64_t iteration_ns;   /* start of a loop iteration */
+    size_t iteration_work;   /* work spent on long messages in it */
     uint64_t wait_limit_ns;  /* base timeout of serveri_native_transfer_timeout() */
     struct base_buf receive; /* shared; lent to the connection being read */
     struct base_buf spare_assembly, spare_plain;

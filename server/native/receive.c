@@ -4,7 +4,7 @@
  *  1. An idle connection has no buffers. Input goes through the listener's shared receive buffer,
  *     and only the unconsumed rest is copied.
  *  2. One loop iteration reads at most RECEIVE_SIZE bytes from a connection and processes about
- *     TURN_WORK of messages before it moves on to other connections.
+ *     ITERATION_WORK of messages before it moves on to other connections.
  *  3. A message is processed only if there is capacity for it, and capacity for a long one is
  *     reserved before its bytes are collected (limits.c). Otherwise the message stays buffered and
  *     the socket is not read.
@@ -30,8 +30,8 @@ enum {
     EXPECTED_MAX = 2 << 20,
     FEW_REQUESTS = 8,
     REQUESTS_PER_CONN_MAX = 16384,
-    TURN_WORK = 512, /* in units of work_of(); a few milliseconds */
-    /* Messages of this size share one TURN_WORK across all connections. Shorter ones count per
+    ITERATION_WORK = 512, /* in units of work_of(); a few milliseconds */
+    /* Messages of this size share one ITERATION_WORK across all connections. Shorter ones count per
      * connection. */
     LONG_MESSAGE = 16384
 };
@@ -40,9 +40,9 @@ void serveri_conn_limit_messages(struct serveri_native_conn *conn)
 {
     const struct serveri_native *native = conn->native;
     size_t most = native->node->settings.native_frame_size_max,
-           room = native->limits.share[SERVERI_POOL_REQUESTS] - SERVERI_REQUEST_COST;
-    if (most > room)
-        most = room;
+           capacity = native->limits.share[SERVERI_POOL_REQUESTS] - SERVERI_REQUEST_COST;
+    if (most > capacity)
+        most = capacity;
     if (conn->stage != SERVERI_NATIVE_READY && most > UNAUTHENTICATED_MESSAGE_MAX)
         most = UNAUTHENTICATED_MESSAGE_MAX;
     conn->in.frame_size_max = (uint32_t)most;
@@ -87,11 +87,11 @@ static size_t work_of(const struct cql_message *m)
 /* Returns true if this loop iteration has used up its budget for long messages. */
 static bool is_work_budget_spent(struct serveri_native *native)
 {
-    uint64_t turn_ns = net_loop_now(native->loop).ns;
-    if (native->turn_ns != turn_ns)
-        native->turn_work = 0;
-    native->turn_ns = turn_ns;
-    return native->turn_work >= TURN_WORK;
+    uint64_t iteration_ns = net_loop_now(native->loop).ns;
+    if (native->iteration_ns != iteration_ns)
+        native->iteration_work = 0;
+    native->iteration_ns = iteration_ns;
+    return native->iteration_work >= ITERATION_WORK;
 }
 
 static void take_message(struct serveri_native_conn *conn, struct cql_message *m)
@@ -169,7 +169,7 @@ static enum serveri_capacity check_capacity(const struct serveri_native_conn *co
 {
     bool waited = conn->waits || conn->held_back;
     bool expects_much = conn->request_count >= FEW_REQUESTS &&
-                        conn->request_count * (size_t)conn->typical_answer >= EXPECTED_MAX;
+                        conn->request_count * (size_t)conn->typical_response_size >= EXPECTED_MAX;
     if (unwritten(conn) >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
         conn->request_count >= REQUESTS_PER_CONN_MAX)
         return SERVERI_CAPACITY_CONN_FULL;
@@ -182,13 +182,13 @@ enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_co
 }
 
 /* Pauses the connection until there is capacity for `need` bytes. */
-static void wait_for_capacity(struct serveri_native_conn *conn, enum serveri_capacity room,
+static void wait_for_capacity(struct serveri_native_conn *conn, enum serveri_capacity capacity,
                               size_t need)
 {
-    BASE_ASSERT(room != SERVERI_CAPACITY_OK && !conn->waits);
+    BASE_ASSERT(capacity != SERVERI_CAPACITY_OK && !conn->waits);
     conn->need = need;
     conn->native->stats.paused++;
-    if (room == SERVERI_CAPACITY_CONN_FULL)
+    if (capacity == SERVERI_CAPACITY_CONN_FULL)
         conn->held_back = true;
     else
         serveri_limits_enqueue(conn);
@@ -267,9 +267,9 @@ static void reserve_capacity(struct serveri_native_conn *conn, size_t need)
 {
     if (conn->reserved >= need)
         return;
-    enum serveri_capacity room = check_capacity(conn, need);
-    if (room != SERVERI_CAPACITY_OK) {
-        wait_for_capacity(conn, room, need);
+    enum serveri_capacity capacity = check_capacity(conn, need);
+    if (capacity != SERVERI_CAPACITY_OK) {
+        wait_for_capacity(conn, capacity, need);
         return;
     }
     if (conn->reserved == 0)
@@ -298,21 +298,21 @@ static size_t take_messages(struct serveri_native_conn *conn, struct base_slice 
         struct base_slice rest = base_slice(bytes.data + at, bytes.len - at);
         bool pending = rest.len > 0 || conn->in.assembly_at < conn->in.assembly.len;
         size_t need = need_of(conn, rest);
-        enum serveri_capacity room = pending ? check_capacity(conn, need) : SERVERI_CAPACITY_OK;
-        if (room == SERVERI_CAPACITY_CONN_FULL ||
-            (room == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
-            wait_for_capacity(conn, room, need);
+        enum serveri_capacity capacity = pending ? check_capacity(conn, need) : SERVERI_CAPACITY_OK;
+        if (capacity == SERVERI_CAPACITY_CONN_FULL ||
+            (capacity == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
+            wait_for_capacity(conn, capacity, need);
             break;
         }
-        if (pending && (work >= TURN_WORK || (need >= LONG_MESSAGE && rest.len > 0 &&
-                                              is_work_budget_spent(conn->native)))) {
+        if (pending && (work >= ITERATION_WORK || (need >= LONG_MESSAGE && rest.len > 0 &&
+                                                   is_work_budget_spent(conn->native)))) {
             yield_to_others(conn);
             break;
         }
         if (pending && (wait_for_schema(conn) || wait_for_role(conn)))
             break;
         /* Under overload, reject anything longer than a heartbeat. */
-        bool refuses = room == SERVERI_CAPACITY_SHARED_FULL;
+        bool refuses = capacity == SERVERI_CAPACITY_SHARED_FULL;
         if (refuses)
             conn->in.frame_size_max = 1;
         enum cql_wire_step step = cql_wire_next(&conn->in, rest, &used, &wanted, &m, &err);
@@ -327,7 +327,7 @@ static size_t take_messages(struct serveri_native_conn *conn, struct base_slice 
         conn->partial_since_ns = 0;
         work += work_of(&m);
         if (m.body.len >= LONG_MESSAGE) /* its execution is expensive too */
-            conn->native->turn_work += 4 * work_of(&m);
+            conn->native->iteration_work += 4 * work_of(&m);
         if (step == CQL_WIRE_MESSAGE)
             take_message(conn, &m);
         else if (step == CQL_WIRE_TOO_BIG && refuses)
@@ -455,12 +455,12 @@ static void consume(struct serveri_native_conn *conn, struct base_slice bytes, b
 static void receive(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
-    size_t ask =
+    size_t read_size =
         conn->reserved || serveri_limits_is_exempt(conn) ? 0 : RECEIVE_SIZE + SERVERI_REQUEST_COST;
-    enum serveri_capacity room = check_capacity(conn, ask);
-    if (room == SERVERI_CAPACITY_CONN_FULL ||
-        (room == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
-        wait_for_capacity(conn, room, RECEIVE_SIZE + SERVERI_REQUEST_COST);
+    enum serveri_capacity capacity = check_capacity(conn, read_size);
+    if (capacity == SERVERI_CAPACITY_CONN_FULL ||
+        (capacity == SERVERI_CAPACITY_SHARED_FULL && !conn->throws_on_overload)) {
+        wait_for_capacity(conn, capacity, RECEIVE_SIZE + SERVERI_REQUEST_COST);
         serveri_conn_update_events(conn);
         return;
     }

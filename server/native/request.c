@@ -142,8 +142,8 @@ void serveri_request_end(struct serveri_native_request *r)
     if (r->client != &conn->client &&
         r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
         memcpy(conn->client.keyspace, r->client->keyspace, sizeof conn->client.keyspace);
-    conn->typical_answer -= conn->typical_answer / 4;
-    conn->typical_answer += (uint32_t)(r->exec.result.rows.len / 4);
+    conn->typical_response_size -= conn->typical_response_size / 4;
+    conn->typical_response_size += (uint32_t)(r->exec.result.rows.len / 4);
     unbind(r);
     if (r->next)
         r->next->prev = r->prev;
@@ -151,7 +151,7 @@ void serveri_request_end(struct serveri_native_request *r)
     BASE_ASSERT(conn->request_count > 0);
     conn->request_count--;
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->counted, 0);
-    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->answer_counted, 0);
+    serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->response_counted, 0);
     serveri_limits_admit(conn, -1);
     keep_or_free(&r->body);
     if (r->arena.size_bytes > LARGE_BYTES)
@@ -274,7 +274,7 @@ static int find_entries(struct serveri_native_request *r, struct base_slice *unp
 static int refuse_large(const struct serveri_native_request *r, size_t done, struct base_err *err)
 {
     size_t bytes = r->body.len + r->arena.size_bytes;
-    if (r->alone)
+    if (r->is_only_request)
         return base_err_set(
             err, BASE_E_INVALID, /* a retry cannot succeed */
             "Batch too large: %zu of its %zu statements already use %zu bytes; prepared statements "
@@ -296,7 +296,7 @@ static int prepare_texts(struct serveri_native_request *r, struct base_err *err)
         struct base_slice text = r->batch.statements[i].text;
         if (text.data)
             rc = prepare_text(r, text, &r->batch_items[i].prepared, err);
-        if (rc == BASE_OK && r->arena.size_bytes > r->room)
+        if (rc == BASE_OK && r->arena.size_bytes > r->capacity)
             rc = refuse_large(r, i + 1, err);
     }
     return rc;
@@ -321,9 +321,9 @@ static bool may_grow(struct cql_exec *exec)
     struct serveri_native_request *r = exec->ctx;
     size_t held = exec->result.rows.len + r->arena.size_bytes;
     held -= r->arena_at_start;
-    if (held <= KEEP_BYTES || held == r->answer_counted)
+    if (held <= KEEP_BYTES || held == r->response_counted)
         return true;
-    serveri_limits_charge(r->conn, SERVERI_POOL_RESPONSES, &r->answer_counted, held);
+    serveri_limits_charge(r->conn, SERVERI_POOL_RESPONSES, &r->response_counted, held);
     return serveri_limits_can_respond(r->conn, 0);
 }
 
@@ -359,7 +359,7 @@ static int fill_exec(struct serveri_native_request *r, struct base_err *err)
 }
 
 /* Prepares the texts and starts execution. Any thread may call this if the ports allow it. */
-static int bind_and_start(struct serveri_native_request *r, enum cql_answer *answer,
+static int bind_and_start(struct serveri_native_request *r, enum cql_progress *progress,
                           struct base_err *err)
 {
     int rc = prepare_texts(r, err);
@@ -368,17 +368,17 @@ static int bind_and_start(struct serveri_native_request *r, enum cql_answer *ans
     if (rc != BASE_OK)
         return rc;
     r->arena_at_start = r->arena.size_bytes;
-    *answer = r->opcode == CQL_OPCODE_BATCH
-                  ? cql_exec_start_batch(&r->exec, r->batch.kind, r->batch_items,
-                                         r->batch.statement_count)
-                  : cql_exec_start(&r->exec);
+    *progress = r->opcode == CQL_OPCODE_BATCH
+                    ? cql_exec_start_batch(&r->exec, r->batch.kind, r->batch_items,
+                                           r->batch.statement_count)
+                    : cql_exec_start(&r->exec);
     return BASE_OK;
 }
 
 /* Handles the outcome of bind_and_start(). If `rc` is an error, responds and ends the request.
  * Returns true if execution has already finished, with its result in r->exec. */
-static bool handle_start_result(struct serveri_native_request *r, int rc, enum cql_answer answer,
-                                const struct base_err *err)
+static bool handle_start_result(struct serveri_native_request *r, int rc,
+                                enum cql_progress progress, const struct base_err *err)
 {
     if (rc != BASE_OK) {
         if (!r->conn->dead)
@@ -387,7 +387,7 @@ static bool handle_start_result(struct serveri_native_request *r, int rc, enum c
         return false;
     }
     count_request(r); /* now including parsed statements and mutations */
-    r->started = answer == CQL_PENDING;
+    r->started = progress == CQL_PENDING;
     return !r->started;
 }
 
@@ -402,7 +402,7 @@ struct away {
     struct nodei_client client; /* a copy of the connection's, with deferring ports */
     int rc;
     struct base_err err;
-    enum cql_answer answer;
+    enum cql_progress progress;
     /* The deferred operation: one write, one transaction, one admin statement, or a list of reads
      * (newest first, linked through their `state`). */
     struct cql_read *reads;
@@ -416,7 +416,7 @@ static struct away *away_of(struct cql_ports *ports)
     return BASE_CONTAINER(ports, struct away, client.ports);
 }
 
-static enum cql_answer defer_read(struct cql_ports *ports, struct cql_read *read)
+static enum cql_progress defer_read(struct cql_ports *ports, struct cql_read *read)
 {
     struct away *away = away_of(ports);
     read->state = away->reads;
@@ -434,20 +434,20 @@ static void cancel_deferred_read(struct cql_ports *ports, struct cql_read *read)
     read->state = NULL;
 }
 
-static enum cql_answer defer_write(struct cql_ports *ports, struct cql_write *write)
+static enum cql_progress defer_write(struct cql_ports *ports, struct cql_write *write)
 {
     away_of(ports)->write = write;
     return CQL_PENDING;
 }
 
-static enum cql_answer defer_transaction(struct cql_ports *ports,
-                                         struct cql_transaction *transaction)
+static enum cql_progress defer_transaction(struct cql_ports *ports,
+                                           struct cql_transaction *transaction)
 {
     away_of(ports)->transaction = transaction;
     return CQL_PENDING;
 }
 
-static enum cql_answer defer_admin(struct cql_ports *ports, struct cql_admin *admin)
+static enum cql_progress defer_admin(struct cql_ports *ports, struct cql_admin *admin)
 {
     away_of(ports)->admin = admin;
     return CQL_PENDING;
@@ -456,7 +456,7 @@ static enum cql_answer defer_admin(struct cql_ports *ports, struct cql_admin *ad
 static void run_offloaded(struct nodei_long_job *job)
 {
     struct away *away = BASE_CONTAINER(job, struct away, job);
-    away->rc = bind_and_start(away->r, &away->answer, &away->err);
+    away->rc = bind_and_start(away->r, &away->progress, &away->err);
 }
 
 /* Runs the deferred operation on the loop. Reads are only woken, so that the execution issues them
@@ -497,7 +497,7 @@ static void finish_offloaded(struct nodei_long_job *job)
     int rc = away->rc;
     r->away = false;
     away->client.ports.ops = r->conn->client.ports.ops;
-    if (handle_start_result(r, rc, away->answer, &away->err))
+    if (handle_start_result(r, rc, away->progress, &away->err))
         run_to_end(r, true);
     else if (rc == BASE_OK)
         run_deferred(away);
@@ -544,7 +544,7 @@ static bool start_exec(struct serveri_native_request *r)
 {
     struct base_slice unprepared = {0};
     struct base_err err = {0};
-    enum cql_answer answer = CQL_DONE;
+    enum cql_progress progress = CQL_DONE;
     int rc = find_entries(r, &unprepared, &err);
     if (rc == BASE_E_NOTFOUND && unprepared.data) {
         if (!r->conn->dead)
@@ -552,17 +552,17 @@ static bool start_exec(struct serveri_native_request *r)
         serveri_request_end(r);
         return false;
     }
-    size_t room = r->counted + serveri_limits_get_remaining(r->conn),
+    size_t capacity = r->counted + serveri_limits_get_remaining(r->conn),
            most = r->conn->native->limits.share[SERVERI_POOL_REQUESTS];
-    r->room = r->arena.size_bytes + (room < most ? room : most);
+    r->capacity = r->arena.size_bytes + (capacity < most ? capacity : most);
     /* The count includes this request and the reservation made while it was arriving. */
-    r->alone = r->conn->address->use.admitted <= 1u + (r->conn->reserved > 0);
+    r->is_only_request = r->conn->address->use.admitted <= 1u + (r->conn->reserved > 0);
     if (rc == BASE_OK && r->body.len >= SERVERI_LONG_REQUEST && !r->client->trace &&
         offload_request(r))
         return false;
     if (rc == BASE_OK)
-        rc = bind_and_start(r, &answer, &err);
-    return handle_start_result(r, rc, answer, &err);
+        rc = bind_and_start(r, &progress, &err);
+    return handle_start_result(r, rc, progress, &err);
 }
 
 /* Starts the request unless it has `ended`, retries it on STALE, and responds when it has
@@ -613,7 +613,7 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->text = r->keyspace = r->id = r->metadata_id = (struct base_slice){0};
     r->options = (struct cql_query_options){0};
     r->batch = (struct cql_batch_request){0};
-    r->counted = r->answer_counted = 0;
+    r->counted = r->response_counted = 0;
     /* The memory that a long request needs is known only afterwards, so an estimate is charged
      * now. */
     size_t grows = m->body.len < SERVERI_LONG_REQUEST ? 1
@@ -701,9 +701,9 @@ static int begin_trace(struct serveri_native_request *r, struct base_err *err)
     return rc;
 }
 
-/* Traces the request because the client set the tracing flag (`asked`), sent an OpenTelemetry
+/* Traces the request because the client set the tracing flag (`requested`), sent an OpenTelemetry
  * `parent` span, or both. */
-static void trace_request(struct serveri_native_request *r, bool asked,
+static void trace_request(struct serveri_native_request *r, bool requested,
                           const struct nodei_span_parent *parent)
 {
     struct base_err err = {0};
@@ -712,9 +712,9 @@ static void trace_request(struct serveri_native_request *r, bool asked,
                   err.text);
         return;
     }
-    r->has_tracing_id = asked;
+    r->has_tracing_id = requested;
     if (parent)
-        nodei_trace_export(r->client, parent, !asked);
+        nodei_trace_export(r->client, parent, !requested);
 }
 
 /* Strips the custom payload from `m`. Only the key `traceparent` is interpreted. */

@@ -14,7 +14,7 @@ static void fuzz_hello(struct base_slice bytes)
     fuzz_config(&config);
     neti_sessions_init(&sessions);
     base_buf_init(&answer, NETI_HELLO_SIZE_MAX);
-    int rc = neti_hello_answer(&sessions, &config, false, bytes, 1, &answer, &err);
+    int rc = neti_hello_respond(&sessions, &config, false, bytes, 1, &answer, &err);
     require(rc == BASE_OK ? sessions.unproven.count == 1 && answer.len > 0
                           : sessions.unproven.count == 0 && answer.len == 0 && err.text[0]);
     base_buf_fini(&answer);

@@ -33,9 +33,9 @@ static inline int fuzz_record(void *ctx, uint64_t offset, const struct lsm_recor
     return fuzz_touch(ctx, record->payload);
 }
 
-static inline int fuzz_gap(void *ctx, uint64_t offset, uint64_t len, bool is_damaged)
+static inline int fuzz_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
 {
-    (void)ctx, (void)offset, (void)is_damaged;
+    (void)ctx, (void)offset, (void)is_corrupt;
     require(len > 0);
     return BASE_OK;
 }

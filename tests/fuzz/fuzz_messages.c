@@ -94,7 +94,7 @@ static void write_something(struct cluster_node *node)
     base_row_end(&b);
     require(base_mutation_put_row(&mutation, table->id, base_buf_view(&pkey),
                                   base_slice(ckey, sizeof ckey), base_buf_view(&row)) == BASE_OK);
-    struct repl_write write = {.what = {.mutations = base_buf_view(&mutation),
+    struct repl_write write = {.spec = {.mutations = base_buf_view(&mutation),
                                         .mutation_count = 1,
                                         .consistency = BASE_CL_ONE},
                                .done = written,

@@ -68,7 +68,7 @@ static int64_t clock_us(struct cql_ports *ports)
     return 1000000;
 }
 
-static enum cql_answer read_next(struct cql_ports *ports, struct cql_read *read)
+static enum cql_progress read_next(struct cql_ports *ports, struct cql_read *read)
 {
     const struct base_read *cmd = read->cmd;
     (void)ports;

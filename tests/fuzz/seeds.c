@@ -316,9 +316,9 @@ static void internode(const char *folder)
     neti_sessions_init(&sessions);
     memcpy(hello.credential.bytes, config.secrets->text[0], 32);
     ck_assert_int_eq(neti_hello_begin(&hello, &config, NULL), BASE_OK);
-    ck_assert_int_eq(neti_hello_answer(&sessions, &config, false,
-                                       base_slice(hello.request, hello.request_len), 1, &answer,
-                                       NULL),
+    ck_assert_int_eq(neti_hello_respond(&sessions, &config, false,
+                                        base_slice(hello.request, hello.request_len), 1, &answer,
+                                        NULL),
                      BASE_OK);
     save(folder, "http/hello", BASE_SLICE_LIT("\0"), base_slice(hello.request, hello.request_len));
     save(folder, "http/answer", BASE_SLICE_LIT("\1"), base_buf_view(&answer));

@@ -21,11 +21,11 @@
 
 #define WATCH_SLACK_NS (1500 * CLUSTER_MS)
 
-void cl_must_(int rc, const char *what)
+void cl_must_(int rc, const char *spec)
 {
     if (rc == BASE_OK)
         return;
-    fprintf(stderr, "cluster load: %s: %s\n", what, base_err_words(rc));
+    fprintf(stderr, "cluster load: %s: %s\n", spec, base_err_words(rc));
     abort();
 }
 
@@ -377,7 +377,7 @@ static void put_mutation(struct cl_client *c, struct cm_table *t, unsigned parti
     }
     CL_OK(base_mutation_put(&c->bytes, t->id, base_buf_view(&pkey), deletion, base_buf_view(&fixed),
                             &range, range_count, parts, row_count));
-    c->write.what.mutation_count++;
+    c->write.spec.mutation_count++;
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
     for (size_t i = 0; i < row_count; i++) {
@@ -461,7 +461,7 @@ bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcom
 }
 
 static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome *o,
-                                  const char *what)
+                                  const char *spec)
 {
     struct cl_load *load = c->load;
     struct cluster_node *node = c->node;
@@ -491,12 +491,12 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
     default:
         if (o->write_type == REPL_WRITE_CAS && (o->rc == BASE_E_NOSPACE || o->rc == BASE_E_STOPPED))
             break; /* the store of the only replica refused a conditional write */
-        cluster_fail(load->w, "%s at level %d through %s ends with %s: %s", what, o->consistency,
+        cluster_fail(load->w, "%s at level %d through %s ends with %s: %s", spec, o->consistency,
                      node->address, base_err_words(o->rc), o->err.text);
     }
     if (load->calm && o->rc != BASE_E_CONDITION && !table_gone && !cl_is_refused_for_clock(node, o))
         cluster_fail(load->w,
-                     "%s at level %d through %s ends with %s although nothing is wrong: %s", what,
+                     "%s at level %d through %s ends with %s although nothing is wrong: %s", spec,
                      o->consistency, node->address, base_err_words(o->rc), o->err.text);
     return base_err_outcome(o->rc) == BASE_OUTCOME_MAYBE ? CM_UNKNOWN : CM_REFUSED;
 }
@@ -514,7 +514,7 @@ static bool is_write_delayed(const struct cl_client *c, const struct repl *repl)
 static void write_done(struct repl_write *write)
 {
     struct cl_client *c = BASE_CONTAINER(write, struct cl_client, write);
-    enum cm_outcome outcome = outcome_of(c, &write->outcome, c->op->what);
+    enum cm_outcome outcome = outcome_of(c, &write->outcome, c->op->spec);
     if (write->outcome.rc == BASE_E_CONDITION)
         check_condition(c);
     c->op->given_up = cl_is_given_up(c->load, c->node);
@@ -592,8 +592,8 @@ static void put_if_absent(struct cl_client *c, int64_t ts)
         CL_OK(
             base_condition_put_row(&c->condition, BASE_CONDITION_NOT_EXISTS, base_buf_view(&ckey)));
     }
-    c->write.what.mutation_count = 1;
-    c->write.what.condition = base_buf_view(&c->condition);
+    c->write.spec.mutation_count = 1;
+    c->write.spec.condition = base_buf_view(&c->condition);
     c->op->if_absent = true;
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
@@ -603,14 +603,14 @@ unsigned cl_write_timeouts(const struct cl_client *c)
 {
     /* A write at ANY or through a coordinator-only node also waits for hints to be stored when
      * replicas do not respond. A coordinator-only node tries up to three members for that. */
-    return 1u + (c->node->coordinator_only ? 3 : c->write.what.consistency == BASE_CL_ANY);
+    return 1u + (c->node->coordinator_only ? 3 : c->write.spec.consistency == BASE_CL_ANY);
 }
 
-static void start_write(struct cl_client *c, const char *what)
+static void start_write(struct cl_client *c, const char *spec)
 {
     struct cl_load *load = c->load;
-    bool logged = what[0] == 'l', unlogged = what[0] == 'u', if_absent = what[0] == 'i';
-    c->op = cm_begin(&load->model, what);
+    bool logged = spec[0] == 'l', unlogged = spec[0] == 'u', if_absent = spec[0] == 'i';
+    c->op = cm_begin(&load->model, spec);
     c->op->begin_s = base_clock_wall_s(&c->node->clock.base);
     c->op->node = c->node->index;
     c->op->epoch = repl_epoch(c->node->repl);
@@ -618,10 +618,10 @@ static void start_write(struct cl_client *c, const char *what)
     c->op->duty_ns = load->w->now_ns + load->duty_ns;
     c->op->abandoned = c->node->coordinator_only;
     c->one_key = false;
-    c->write = (struct repl_write){.what.logged = logged, .done = write_done};
-    c->write.what.consistency = cl_pick_consistency(c, true);
-    if (if_absent && c->write.what.consistency == BASE_CL_ANY)
-        c->write.what.consistency = BASE_CL_ONE;
+    c->write = (struct repl_write){.spec.logged = logged, .done = write_done};
+    c->write.spec.consistency = cl_pick_consistency(c, true);
+    if (if_absent && c->write.spec.consistency == BASE_CL_ANY)
+        c->write.spec.consistency = BASE_CL_ONE;
     int64_t ts = draw_timestamp(c);
     if (if_absent)
         put_if_absent(c, ts);
@@ -629,12 +629,12 @@ static void start_write(struct cl_client *c, const char *what)
         put_batch(c, ts);
     else
         put_mutation(c, c->of, (unsigned)rng_below(rng_of(c), c->of->partition_count), ts, false);
-    c->op->logged = logged && c->write.what.mutation_count > 1;
-    c->write.what.logged =
+    c->op->logged = logged && c->write.spec.mutation_count > 1;
+    c->write.spec.logged =
         c->op->logged && !(c->one_key && load->w->options.canary == CLUSTER_CANARY_ONE_PARTITION);
     c->op->strength =
-        cm_strength_of(&c->of->replication, c->write.what.consistency, cl_node_dc(c->node));
-    c->write.what.mutations = base_buf_view(&c->bytes);
+        cm_strength_of(&c->of->replication, c->write.spec.consistency, cl_node_dc(c->node));
+    c->write.spec.mutations = base_buf_view(&c->bytes);
     const struct repl_config *config = &load->w->options.config;
     unsigned times = cl_write_timeouts(c) + logged; /* A batch writes its log first. */
     cl_request_begins(

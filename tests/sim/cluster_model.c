@@ -155,12 +155,12 @@ struct cm_table *cm_table_find(const struct cm_model *m, struct base_uuid id)
     return t;
 }
 
-struct cm_op *cm_begin(struct cm_model *m, const char *what)
+struct cm_op *cm_begin(struct cm_model *m, const char *spec)
 {
     struct cm_op *op = cluster_must(calloc(1, sizeof *op));
     op->number = ++m->op_count;
     op->begin = ++m->tick;
-    op->what = what;
+    op->spec = spec;
     op->next = m->ops;
     m->ops = op;
     return op;
@@ -359,7 +359,7 @@ static void find_least(struct atom_checker *j)
     }
 }
 
-static bool complain(const struct atom_checker *j, char complaint[512], const char *what,
+static bool complain(const struct atom_checker *j, char complaint[512], const char *spec,
                      const struct cm_observed *o)
 {
     const struct cm_write *by = j->least_by;
@@ -374,10 +374,10 @@ static bool complain(const struct atom_checker *j, char complaint[512], const ch
                  "%s %" PRIu64 " at %" PRId64 " (%s) by operation %" PRIu64 " (%s: %" PRIu64
                  ", %" PRIu64 ")",
                  j->least.deletion ? "deletion" : "value", j->least.value, j->least.ts,
-                 j->least_why, by->op->number, by->op->what, by->value[0], by->value[1]);
+                 j->least_why, by->op->number, by->op->spec, by->value[0], by->value[1]);
     snprintf(complaint, 512, "%s.%s partition %u %s %u %s: %s: seen %s, at least %s",
              j->table->keyspace, j->table->name, j->partition, j->atom ? "row" : "static", row,
-             j->atom ? names[(j->atom - 1) % 3] : "", what, seen, least);
+             j->atom ? names[(j->atom - 1) % 3] : "", spec, seen, least);
     return false;
 }
 
@@ -453,10 +453,10 @@ static bool check_atom(struct cm_model *m, struct atom_checker *j, const struct 
     if (!found)
         return complain(j, complaint, "nobody wrote this", o);
     if (found->op->outcome == CM_REFUSED) {
-        char what[64];
-        snprintf(what, sizeof what, "operation %" PRIu64 " was refused (%s)", found->op->number,
+        char spec[64];
+        snprintf(spec, sizeof spec, "operation %" PRIu64 " was refused (%s)", found->op->number,
                  base_err_words(found->op->rc));
-        return complain(j, complaint, what, o);
+        return complain(j, complaint, spec, o);
     }
     if (must_be_truncated(found->op, j->read))
         return complain(j, complaint, "it survived a TRUNCATE", o);

@@ -80,7 +80,7 @@ struct cm_op { /* one request: one or more mutations */
     size_t node; /* coordinator; `generation` identifies its process */
     uint32_t generation;
     uint64_t duty_ns; /* world time by which it is delivered or hinted */
-    const char *what;
+    const char *spec;
     int rc; /* result code */
 };
 enum cm_kind { CM_ROW, CM_STATIC_ROW, CM_DELETE_PARTITION, CM_DELETE_ROWS, CM_DELETE_CELL };
@@ -144,7 +144,7 @@ void cm_fini(struct cm_model *m);
 void cm_see_clocks(struct cm_model *m, const struct cluster_world *w);
 struct cm_table *cm_table_add(struct cm_model *m, struct base_uuid id);
 struct cm_table *cm_table_find(const struct cm_model *m, struct base_uuid id);
-struct cm_op *cm_begin(struct cm_model *m, const char *what);
+struct cm_op *cm_begin(struct cm_model *m, const char *spec);
 void cm_end(struct cm_model *m, struct cm_op *op, enum cm_outcome outcome, int rc);
 struct cm_write *cm_add(struct cm_table *t, unsigned partition, struct cm_op *op, enum cm_kind kind,
                         int64_t ts);

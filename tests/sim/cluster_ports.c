@@ -694,7 +694,7 @@ static bool at_once(struct cluster_node *node)
     return node->slow_disk == 1 && rng_chance(&node->world->rng, node->world->options.done_percent);
 }
 
-static enum repl_answer store_submit(struct repl_store *port, struct repl_store_op *store)
+static enum repl_progress store_submit(struct repl_store *port, struct repl_store_op *store)
 {
     struct cluster_node *node = BASE_CONTAINER(port, struct cluster_node, store_port);
     BASE_ASSERT(node->state != CLUSTER_NODE_DOWN);
@@ -710,7 +710,7 @@ static enum repl_answer store_submit(struct repl_store *port, struct repl_store_
     return REPL_PENDING;
 }
 
-static enum repl_answer meta_submit(struct repl_meta *port, struct repl_meta_op *meta)
+static enum repl_progress meta_submit(struct repl_meta *port, struct repl_meta_op *meta)
 {
     struct cluster_node *node = BASE_CONTAINER(port, struct cluster_node, meta_port);
     BASE_ASSERT(node->state != CLUSTER_NODE_DOWN);

@@ -16,7 +16,7 @@ struct writer {
     uint32_t attempted[WL_ERAS_MAX], acknowledged[WL_ERAS_MAX];
     uint8_t value[4]; /* of the current write */
     struct repl_transaction transaction;
-    struct base_transaction what;
+    struct base_transaction spec;
     struct base_transaction_partition partition;
 };
 
@@ -64,11 +64,11 @@ static void finish_transaction(struct repl_transaction *transaction)
     wl_end_request(client, &transaction->outcome);
 }
 
-static int decide(struct base_transaction *what, struct base_err *err)
+static int decide(struct base_transaction *spec, struct base_err *err)
 {
     (void)err;
-    what->mutations = what->footprint;
-    what->mutation_count = 1;
+    spec->mutations = spec->footprint;
+    spec->mutation_count = 1;
     return BASE_OK;
 }
 
@@ -79,12 +79,12 @@ static void start_transaction(struct wl_client *client)
     writer->client = client;
     writer->partition = (struct base_transaction_partition){
         client->run->tables[0].id, wl_encode_pkey(client, (int)client->index)};
-    writer->what = (struct base_transaction){.partitions = &writer->partition,
+    writer->spec = (struct base_transaction){.partitions = &writer->partition,
                                              .partition_count = 1,
                                              .footprint = base_buf_view(&base->bytes),
                                              .decide = decide};
     writer->transaction =
-        (struct repl_transaction){.what = &writer->what, .done = finish_transaction};
+        (struct repl_transaction){.spec = &writer->spec, .done = finish_transaction};
     cl_request_begins(base, CL_WRITE, client->run->w->options.config.conditional_timeout_ns);
     repl_transaction_start(base->node->repl, &writer->transaction);
 }

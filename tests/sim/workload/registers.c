@@ -111,7 +111,7 @@ static void start_compare_and_set(struct wl_client *client, bool local)
     CL_OK(registers_put_condition(&base->condition,
                                   wl_encode_ckey(client, wl_era_row(client->era, 0)),
                                   wl_column_id(client->run, 0, "v"), own->from));
-    base->write.what.local_serial = local;
+    base->write.spec.local_serial = local;
     const int quorum = local ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM;
     wl_start_write(client, rng_one_in(&client->run->w->rng, 2) ? BASE_CL_ONE : quorum,
                    finish_compare_and_set);

@@ -14,7 +14,7 @@ struct request {
     struct wl_client *client;
     struct bank_transaction model;
     struct repl_transaction transaction;
-    struct base_transaction what;
+    struct base_transaction spec;
     struct base_transaction_read reads[BANK_ACCOUNTS];
     struct base_transaction_partition partitions[BANK_ACCOUNTS];
     struct base_read commands[BANK_ACCOUNTS];
@@ -77,9 +77,9 @@ static void write_account(struct request *r, int index, int64_t ts)
                BASE_COUNT(cells));
 }
 
-static int decide(struct base_transaction *what, struct base_err *err)
+static int decide(struct base_transaction *spec, struct base_err *err)
 {
-    struct request *r = BASE_CONTAINER(what, struct request, what);
+    struct request *r = BASE_CONTAINER(spec, struct request, spec);
     struct cl_client *base = r->client->base;
     const bool omits_write = base->load->w->options.canary == CLUSTER_CANARY_HALF_COMMIT;
     const int64_t ts = cluster_node_timestamp(base->node);
@@ -88,12 +88,12 @@ static int decide(struct base_transaction *what, struct base_err *err)
         read_account(r, i);
     bank_decide(&r->model);
     base_buf_reset(&base->bytes);
-    base->write.what.mutation_count = 0;
+    base->write.spec.mutation_count = 0;
     for (int i = 0; i < r->model.count; i++)
         if (r->model.changed[i] && !(omits_write && get_table(r->model.accounts[i]) == 1))
             write_account(r, i, ts);
-    what->mutations = base_buf_view(&base->bytes);
-    what->mutation_count = base->write.what.mutation_count;
+    spec->mutations = base_buf_view(&base->bytes);
+    spec->mutation_count = base->write.spec.mutation_count;
     return BASE_OK;
 }
 
@@ -134,18 +134,18 @@ static void start_transaction(struct wl_client *client, void *model)
             .table = base_schema_table_by_id(base->schema, cmd->table_id), .cmd = cmd};
         r->partitions[i] = (struct base_transaction_partition){cmd->table_id, cmd->pkey};
     }
-    base->write.what.mutation_count = 0;
+    base->write.spec.mutation_count = 0;
     for (int i = 0; i < r->model.count; i++)
         write_account(r, i, 0);
     struct base_slice footprint;
     CL_OK(base_arena_copy(&base->arena, base_buf_view(&base->bytes), &footprint));
-    r->what = (struct base_transaction){.footprint = footprint,
+    r->spec = (struct base_transaction){.footprint = footprint,
                                         .reads = r->reads,
                                         .read_count = (size_t)r->model.count,
                                         .partitions = r->partitions,
                                         .partition_count = (size_t)r->model.count,
                                         .decide = decide};
-    r->transaction = (struct repl_transaction){.what = &r->what, .done = finish_transaction};
+    r->transaction = (struct repl_transaction){.spec = &r->spec, .done = finish_transaction};
     cl_request_begins(base, CL_WRITE, base->load->w->options.config.conditional_timeout_ns);
     repl_transaction_start(base->node->repl, &r->transaction);
 }

@@ -69,7 +69,7 @@ static void start_write(struct wl_client *client)
         vl_draw_write(&base->bytes);
     struct sent_write *sent = cluster_must(base_arena_zalloc(&state->arena, sizeof *sent));
     CL_OK(base_arena_copy(&state->arena, base_buf_view(&base->bytes), &sent->mutation));
-    base->write.what.mutation_count = 1;
+    base->write.spec.mutation_count = 1;
     wl_start_write(client, cl_pick_consistency(base, true), ignore_outcome);
     sent->op = base->op;
     sent->next = state->writes;
@@ -92,7 +92,7 @@ static void repeat_write(struct wl_client *client, void *ctx)
 {
     const struct sent_write *sent = ctx;
     CL_OK(base_buf_put_slice(&client->base->bytes, sent->mutation));
-    client->base->write.what.mutation_count = 1;
+    client->base->write.spec.mutation_count = 1;
     wl_start_write(client, BASE_CL_ALL, ignore_outcome);
 }
 

@@ -153,7 +153,7 @@ void wl_add_row(struct wl_client *client, size_t table, int k, int c, const stru
     base_row_end(&builder);
     CL_OK(base_mutation_put_row(&base->bytes, client->run->tables[table].id, pkey, ckey,
                                 base_buf_view(&row)));
-    base->write.what.mutation_count++;
+    base->write.spec.mutation_count++;
 }
 
 /* Requests. */
@@ -253,9 +253,9 @@ void wl_start_write(struct wl_client *client, int consistency,
     base->op = cm_begin(&base->load->model, client->run->workload->name);
     base->op->strength =
         cm_strength_of(&base->of->replication, consistency, cl_node_dc(base->node));
-    base->write.what.mutations = base_buf_view(&base->bytes);
-    base->write.what.condition = base_buf_view(&base->condition);
-    base->write.what.consistency = consistency;
+    base->write.spec.mutations = base_buf_view(&base->bytes);
+    base->write.spec.condition = base_buf_view(&base->condition);
+    base->write.spec.consistency = consistency;
     base->write.timeout_ns = config->write_timeout_ns;
     base->write.done = finish_write;
     base->write.ctx = client;

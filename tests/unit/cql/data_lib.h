@@ -289,7 +289,7 @@ static void data_fetch(struct data_read *r)
     world.rows_read += r->read->row.pkey.len > 0;
 }
 
-static enum cql_answer data_read_next(struct cql_ports *ports, struct cql_read *read)
+static enum cql_progress data_read_next(struct cql_ports *ports, struct cql_read *read)
 {
     (void)ports;
     struct data_read *r = read->state;

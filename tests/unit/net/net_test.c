@@ -104,11 +104,11 @@ static int fetch(const char *method, const char *path, struct base_slice body,
                                  .timeout_ms = TEST_TIMEOUT_MS,
                                  .body_size_max = 5000};
     snprintf(url, sizeof url, "http://127.0.0.1:%u%s", net_http_server_port(server), path);
-    base_buf_init(&call.answer, 10000);
+    base_buf_init(&call.response_body, 10000);
     int rc = net_http_fetch(&call, &err);
     *status = call.status;
-    snprintf(text, size, "%.*s", BASE_SLICE_ARG(base_buf_view(&call.answer)));
-    base_buf_fini(&call.answer);
+    snprintf(text, size, "%.*s", BASE_SLICE_ARG(base_buf_view(&call.response_body)));
+    base_buf_fini(&call.response_body);
     return rc;
 }
 
@@ -170,7 +170,7 @@ END_TEST
  * or sends nothing within `wait_s` seconds (0 = no timeout). */
 static int raw(const char *bytes, int wait_s)
 {
-    char answer[500] = "";
+    char response_body[500] = "";
     struct sockaddr_in address = {.sin_family = AF_INET,
                                   .sin_port = htons(net_http_server_port(server)),
                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -179,8 +179,8 @@ static int raw(const char *bytes, int wait_s)
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &wait, sizeof wait);
     ck_assert_int_eq(connect(fd, (struct sockaddr *)&address, sizeof address), 0);
     ck_assert_int_eq((int)send(fd, bytes, strlen(bytes), MSG_NOSIGNAL), (int)strlen(bytes));
-    if (recv(fd, answer, sizeof answer - 1, 0) > 12)
-        code = atoi(answer + 9);
+    if (recv(fd, response_body, sizeof response_body - 1, 0) > 12)
+        code = atoi(response_body + 9);
     close(fd);
     return code;
 }
@@ -251,9 +251,9 @@ START_TEST(closed_port_and_busy_port_fail)
     ck_assert_int_eq(bind(taken, (struct sockaddr *)&address, sizeof address), 0);
     ck_assert_int_eq(getsockname(taken, (struct sockaddr *)&address, &len), 0);
     snprintf(url, sizeof url, "http://127.0.0.1:%u/", ntohs(address.sin_port));
-    base_buf_init(&call.answer, 100);
+    base_buf_init(&call.response_body, 100);
     ck_assert_int_eq(net_http_fetch(&call, &err), BASE_E_UNAVAILABLE);
-    base_buf_fini(&call.answer);
+    base_buf_fini(&call.response_body);
     close(taken);
     struct net_http_server *second;
     struct net_http_server_config config = {.host = "127.0.0.1",
@@ -337,10 +337,10 @@ START_TEST(partial_bodies_share_a_memory_limit)
             usleep(1000);
     }
     for (int i = 1; i >= 0; i--) { /* the second exceeds the budget */
-        char answer[20] = "";
+        char response_body[20] = "";
         ck_assert_int_eq((int)send(fds[i], body, 5000, MSG_NOSIGNAL), 5000);
-        ck_assert_int_gt((int)recv(fds[i], answer, sizeof answer - 1, 0), 12);
-        ck_assert_int_eq(atoi(answer + 9), i == 0 ? 200 : 503);
+        ck_assert_int_gt((int)recv(fds[i], response_body, sizeof response_body - 1, 0), 12);
+        ck_assert_int_eq(atoi(response_body + 9), i == 0 ? 200 : 503);
         close(fds[i]);
     }
     for (int i = 0; i < 10; i++) { /* the memory has been released */

@@ -65,7 +65,8 @@ void raw_head(char *out, size_t size, uint16_t port, const char *path, size_t bo
              path, port, body_len);
 }
 
-unsigned raw_post(uint16_t port, const char *path, struct base_slice body, struct base_buf *answer)
+unsigned raw_post(uint16_t port, const char *path, struct base_slice body,
+                  struct base_buf *response_body)
 {
     static uint8_t in[65536];
     char head[300];
@@ -79,9 +80,9 @@ unsigned raw_post(uint16_t port, const char *path, struct base_slice body, struc
     const char *end = strstr((char *)in, "\r\n\r\n");
     if (!end || strncmp((char *)in, "HTTP/1.1 ", 9) != 0)
         return 0;
-    if (answer) {
-        base_buf_reset(answer);
-        ck_assert_int_eq(base_buf_put(answer, end + 4, len - (size_t)(end + 4 - (char *)in)),
+    if (response_body) {
+        base_buf_reset(response_body);
+        ck_assert_int_eq(base_buf_put(response_body, end + 4, len - (size_t)(end + 4 - (char *)in)),
                          BASE_OK);
     }
     return (unsigned)atoi((char *)in + 9);
@@ -92,17 +93,17 @@ void raw_hello(struct peer_node *node, struct net_internode_config *client,
 {
     struct neti_hello hello = {0};
     struct base_err err = {0};
-    struct base_buf answer;
-    base_buf_init(&answer, 100000);
+    struct base_buf response_body;
+    base_buf_init(&response_body, 100000);
     hello.credential.kind = NETI_KIND_SECRET;
     hello.credential.len = client->secrets->len[0];
     memcpy(hello.credential.bytes, client->secrets->text[0], client->secrets->len[0]);
     ck_ok(neti_hello_begin(&hello, client, &err), err);
     ck_assert_uint_eq(raw_post(node->port, "/internode/v1/hello",
-                               base_slice(hello.request, hello.request_len), &answer),
+                               base_slice(hello.request, hello.request_len), &response_body),
                       200);
-    ck_ok(neti_hello_end(&hello, client, base_buf_view(&answer), session, &err), err);
-    base_buf_fini(&answer);
+    ck_ok(neti_hello_end(&hello, client, base_buf_view(&response_body), session, &err), err);
+    base_buf_fini(&response_body);
 }
 
 void raw_body(struct base_buf *body, const struct net_internode_config *client,
@@ -160,15 +161,16 @@ static void take_request(struct raw_conn *conn, bool hello, struct base_slice bo
     struct raw_server *server = conn->server;
     hello ? server->hellos++ : server->posts++;
     if (hello && server->honest_hello) {
-        struct base_buf answer;
+        struct base_buf response_body;
         struct base_err err = {0};
-        base_buf_init(&answer, 1000);
-        ck_ok(neti_hello_answer(&server->sessions, &server->config, false, body, 1, &answer, &err),
+        base_buf_init(&response_body, 1000);
+        ck_ok(neti_hello_respond(&server->sessions, &server->config, false, body, 1, &response_body,
+                                 &err),
               err);
-        raw_conn_answer(conn, 200, base_buf_view(&answer));
-        base_buf_fini(&answer);
+        raw_conn_answer(conn, 200, base_buf_view(&response_body));
+        base_buf_fini(&response_body);
     } else {
-        server->answer(server, conn, hello, body);
+        server->response_body(server, conn, hello, body);
     }
     peers_notify();
 }

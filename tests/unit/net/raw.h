@@ -11,9 +11,10 @@
 int raw_connect(uint16_t port);
 void raw_send(int fd, const void *bytes, size_t len);
 /* POSTs `body` to `path` on a new connection, and runs the loop until the server closes it. Returns
- * the HTTP status, or 0 if there was no response. Stores the response body in `answer` unless that
+ * the HTTP status, or 0 if there was no response. Stores the response body in `response_body` unless that
  * is NULL. */
-unsigned raw_post(uint16_t port, const char *path, struct base_slice body, struct base_buf *answer);
+unsigned raw_post(uint16_t port, const char *path, struct base_slice body,
+                  struct base_buf *response_body);
 /* Formats the request line and headers that raw_post() sends. */
 void raw_head(char *out, size_t size, uint16_t port, const char *path, size_t body_len);
 /* Reads from `fd` while running the loop, until `wanted` bytes have arrived, the peer closes the
@@ -39,11 +40,11 @@ struct raw_server {
     struct raw_conn *conns;
     struct net_internode_config config; /* the server's credentials and host id */
     struct neti_sessions sessions;
-    bool honest_hello; /* handle hellos correctly instead of calling `answer` */
+    bool honest_hello; /* handle hellos correctly instead of calling `response_body` */
     uint64_t hellos, posts;
     /* Called for each complete request. Writes the response, if any, to `conn`. */
-    void (*answer)(struct raw_server *server, struct raw_conn *conn, bool hello,
-                   struct base_slice body);
+    void (*response_body)(struct raw_server *server, struct raw_conn *conn, bool hello,
+                          struct base_slice body);
 };
 void raw_server_open(struct raw_server *server, const struct net_internode_config *config);
 void raw_server_close(struct raw_server *server);

@@ -208,12 +208,12 @@ static int fetch(struct net_http_client *client)
     call.timeout_ms = PEER_TIMEOUT_MS;
     call.body_size_max = 1000;
     call.done = on_called;
-    base_buf_init(&call.answer, 2000);
+    base_buf_init(&call.response_body, 2000);
     called = 0;
     ck_ok(net_http_client_start(client, &call, &err), err);
     while (!called)
         peers_run_for(20);
-    base_buf_fini(&call.answer);
+    base_buf_fini(&call.response_body);
     return call.rc;
 }
 

@@ -18,7 +18,7 @@ struct world {
     unsigned has[KEYSPACES][TOKENS][HOSTS], written[KEYSPACES][TOKENS];
     /* Bit mask of the data centres in which a quorum has the latest version; 0 if unknown. */
     unsigned known[KEYSPACES][TOKENS];
-    unsigned next_host, reads, writes, copies, left_out;
+    unsigned next_host, reads, writes, copies, excluded;
 };
 
 static const char *const factors[] = {"0", "1", "2", "3", "4"};
@@ -208,7 +208,7 @@ static void progress(struct world *w)
             span.upto = cut;
     }
     struct ring_change c = {
-        .kind = RING_CHANGE_SETTLED, .host_id = host(0), .spans = &span, .span_count = 1};
+        .kind = RING_CHANGE_FINALIZED, .host_id = host(0), .spans = &span, .span_count = 1};
     if (move->lacking.count == 0) {
         c.host_id = w->state->members[move->to.members[0]].host_id;
         ck_assert(change(w, &c));
@@ -309,7 +309,7 @@ static void leave_out(struct world *w)
                 w->known[k][t] =
                     w->known[k][t] == 3 || !(w->known[k][t] & ~there) ? w->known[k][t] & there : 0;
             }
-            w->left_out += is_void;
+            w->excluded += is_void;
             ring_placement_release(p);
         }
     }
@@ -402,18 +402,18 @@ static unsigned run(uint64_t seed)
         for (size_t t = 0; t < TOKENS; t++)
             read_one(w, k, t);
     ck_assert(w->reads && w->writes && w->copies);
-    unsigned left_out = w->left_out;
+    unsigned excluded = w->excluded;
     ring_state_release(w->state);
     free(w);
-    return left_out;
+    return excluded;
 }
 
 START_TEST(what_was_written_at_quorum_is_read_at_quorum)
 {
-    unsigned left_out = 0;
+    unsigned excluded = 0;
     for (uint64_t seed = 0; seed < 150; seed++)
-        left_out += run(seed);
-    ck_assert_uint_gt(left_out, 30);
+        excluded += run(seed);
+    ck_assert_uint_gt(excluded, 30);
 }
 END_TEST
 

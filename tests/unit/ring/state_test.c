@@ -262,7 +262,7 @@ START_TEST(changes_as_bytes)
     ready.spans = spans;
     ready.span_count = BASE_COUNT(spans);
     settled = ready;
-    settled.kind = RING_CHANGE_SETTLED;
+    settled.kind = RING_CHANGE_FINALIZED;
     repaired = leave;
     repaired.kind = RING_CHANGE_REPAIRED;
     repaired.repaired_s = 1798000000;

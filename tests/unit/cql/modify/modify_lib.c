@@ -161,7 +161,7 @@ static void do_read(struct world *w, struct cql_read *read)
     }
 }
 
-static enum cql_answer port_read_next(struct cql_ports *ports, struct cql_read *read)
+static enum cql_progress port_read_next(struct cql_ports *ports, struct cql_read *read)
 {
     struct world *w = world_of(ports);
     if (!read->state) {
@@ -194,11 +194,11 @@ static int by_ckey(const void *a, const void *b)
 static bool evaluate_conditions(struct world *w, struct cql_write *write)
 {
     struct base_condition_row rows[WORLD_ROWS_MAX];
-    struct base_reader in = base_reader(write->what.mutations);
+    struct base_reader in = base_reader(write->spec.mutations);
     struct base_mutation m;
     size_t n = 0;
     bool hold;
-    ck_assert_uint_eq(write->what.mutation_count, 1);
+    ck_assert_uint_eq(write->spec.mutation_count, 1);
     ck_assert(base_mutation_decode(&in, &m));
     for (size_t i = 0; i < w->row_count; i++) {
         struct world_row *r = &w->rows[i];
@@ -211,8 +211,8 @@ static bool evaluate_conditions(struct world *w, struct cql_write *write)
             drop(row);
     }
     qsort(rows, n, sizeof rows[0], by_ckey);
-    ck_ok(base_conditions_check(write->what.condition, write->table, &write->err), write->err);
-    ck_ok(base_conditions_evaluate(write->what.condition, write->table, rows, n, &hold,
+    ck_ok(base_conditions_check(write->spec.condition, write->table, &write->err), write->err);
+    ck_ok(base_conditions_evaluate(write->spec.condition, write->table, rows, n, &hold,
                                    &write->current, &write->err),
           write->err);
     ck_assert(hold || base_conditions_current_check(base_buf_view(&write->current)));
@@ -225,31 +225,31 @@ static void do_write(struct world *w, struct cql_write *write)
 {
     write->rc = w->fail_write;
     w->fail_write = BASE_OK;
-    if (write->rc == BASE_OK && write->what.condition.len && !evaluate_conditions(w, write))
+    if (write->rc == BASE_OK && write->spec.condition.len && !evaluate_conditions(w, write))
         write->rc = BASE_E_CONDITION;
     if (write->rc == BASE_OK)
-        apply(w, write->what.mutations, write->what.mutation_count);
+        apply(w, write->spec.mutations, write->spec.mutation_count);
     else if (write->rc != BASE_E_CONDITION)
         (void)base_err_set(&write->err, write->rc, "the write was asked to fail");
 }
 
-static enum cql_answer port_write(struct cql_ports *ports, struct cql_write *write)
+static enum cql_progress port_write(struct cql_ports *ports, struct cql_write *write)
 {
     struct world *w = world_of(ports);
     if (w->injecting) {
-        write->rc = write->what.condition.len ? base_buf_put_u8(&write->current, 0) : BASE_OK;
-        if (write->what.condition.len && write->rc == BASE_OK)
+        write->rc = write->spec.condition.len ? base_buf_put_u8(&write->current, 0) : BASE_OK;
+        if (write->spec.condition.len && write->rc == BASE_OK)
             write->rc = BASE_E_CONDITION;
         return CQL_DONE;
     }
     base_buf_reset(&w->written);
     base_buf_reset(&w->condition);
-    OK(base_buf_put_slice(&w->written, write->what.mutations));
-    OK(base_buf_put_slice(&w->condition, write->what.condition));
+    OK(base_buf_put_slice(&w->written, write->spec.mutations));
+    OK(base_buf_put_slice(&w->condition, write->spec.condition));
     w->write_count++;
-    w->mutation_count = write->what.mutation_count;
-    w->consistency = write->what.consistency;
-    w->logged = write->what.logged;
+    w->mutation_count = write->spec.mutation_count;
+    w->consistency = write->spec.consistency;
+    w->logged = write->spec.logged;
     ck_assert_ptr_nonnull(write->table);
     if (w->pending) {
         w->writing = write;

@@ -85,7 +85,7 @@ static inline void exec_init(void)
     done = false;
 }
 
-static inline int finish_exec(enum cql_answer answer)
+static inline int finish_exec(enum cql_progress answer)
 {
     while (answer == CQL_PENDING && !done)
         ck_assert(world_step(&world));

@@ -58,30 +58,30 @@ static void check_mutations(const struct base_transaction *t)
 
 static void execute_transaction(struct cql_transaction *t)
 {
-    struct base_transaction *what = &t->what;
-    port.partitions = what->partition_count;
-    port.reads = what->read_count;
+    struct base_transaction *spec = &t->spec;
+    port.partitions = spec->partition_count;
+    port.reads = spec->read_count;
     for (unsigned n = 0; n < port.tries; n++) {
         if (n && port.between)
             port.between();
-        for (size_t i = 0; i < what->read_count; i++) {
-            ck_assert(is_named(what, what->reads[i].table->id, what->reads[i].cmd->pkey));
-            what->reads[i].rows = source_of(&what->reads[i]);
+        for (size_t i = 0; i < spec->read_count; i++) {
+            ck_assert(is_named(spec, spec->reads[i].table->id, spec->reads[i].cmd->pkey));
+            spec->reads[i].rows = source_of(&spec->reads[i]);
         }
-        t->rc = what->decide(what, &t->err);
-        for (size_t i = 0; i < what->read_count; i++) {
-            if (what->reads[i].rows)
-                what->reads[i].rows->ops->close(what->reads[i].rows);
-            what->reads[i].rows = NULL;
+        t->rc = spec->decide(spec, &t->err);
+        for (size_t i = 0; i < spec->read_count; i++) {
+            if (spec->reads[i].rows)
+                spec->reads[i].rows->ops->close(spec->reads[i].rows);
+            spec->reads[i].rows = NULL;
         }
     }
-    if (t->rc == BASE_OK && what->mutation_count) {
-        check_mutations(what);
-        world_print(schema, what->mutations, &port.written);
+    if (t->rc == BASE_OK && spec->mutation_count) {
+        check_mutations(spec);
+        world_print(schema, spec->mutations, &port.written);
     }
 }
 
-static enum cql_answer transact(struct cql_ports *ports, struct cql_transaction *t)
+static enum cql_progress transact(struct cql_ports *ports, struct cql_transaction *t)
 {
     (void)ports;
     if (port.later) {

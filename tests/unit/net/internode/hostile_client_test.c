@@ -15,7 +15,7 @@ static const char secret[] = "a secret of the cluster, 32 bytes";
 static struct peer_node a, b; /* b is attacked; a is a legitimate peer */
 static struct net_internode_config client;
 static struct neti_session *session;
-static struct base_buf body, answer;
+static struct base_buf body, response_body;
 
 static void start(void)
 {
@@ -30,7 +30,7 @@ static void start(void)
     client = a.config;
     client.host_id = (struct base_uuid){{7}};
     base_buf_init(&body, 16 << 20);
-    base_buf_init(&answer, 1 << 20);
+    base_buf_init(&response_body, 1 << 20);
     raw_hello(&b, &client, &session);
 }
 
@@ -43,7 +43,7 @@ static void stop(void)
     ck_assert_uint_eq(b.bad, 0);
     neti_session_release(session);
     base_buf_fini(&body);
-    base_buf_fini(&answer);
+    base_buf_fini(&response_body);
     peer_close(&a);
     peer_close(&b);
     peers_stop();
@@ -60,7 +60,7 @@ static void reopen(void)
 
 static unsigned post_body(void)
 {
-    return raw_post(b.port, messages, base_buf_view(&body), &answer);
+    return raw_post(b.port, messages, base_buf_view(&body), &response_body);
 }
 
 static uint64_t refused(void)
@@ -77,11 +77,11 @@ START_TEST(a_good_body)
     raw_body(&body, &client, session, 1, 1, 10, 3, 1000);
     ck_assert_uint_eq(post_body(), 200);
     ck_assert_uint_eq(b.requests, 3);
-    struct base_reader in = base_reader(base_buf_view(&answer));
+    struct base_reader in = base_reader(base_buf_view(&response_body));
     ck_ok(neti_chunk_get(&in, session, 1, 1, 0, 1 << 20, &chunk, &err), err);
     ck_assert_uint_eq(chunk.flags, NETI_CHUNK_END);
     ck_assert_uint_eq(chunk.payload.len, 3 * NETI_FRAME_HEADER);
-    in = base_reader(base_buf_view(&answer));
+    in = base_reader(base_buf_view(&response_body));
     /* The response is not valid for any other POST. */
     ck_fails(neti_chunk_get(&in, session, 1, 2, 0, 1 << 20, &chunk, &err), BASE_E_CORRUPT, err);
     ck_fails(neti_chunk_get(&in, session, 0, 1, 0, 1 << 20, &chunk, &err), BASE_E_CORRUPT, err);
@@ -220,12 +220,12 @@ START_TEST(oversized_bodies_are_rejected)
     ck_assert_int_eq(neti_body_seal(&body, session, 1, 2, true), BASE_OK);
     ck_assert_uint_eq(post_body(), 400); /* zeros are not valid frames */
     static uint8_t huge[2 << 20];
-    ck_assert_uint_eq(raw_post(b.port, hello, base_slice(huge, sizeof huge), &answer), 413);
+    ck_assert_uint_eq(raw_post(b.port, hello, base_slice(huge, sizeof huge), &response_body), 413);
     huge[0] = NETI_VERSION; /* large bodies of unknown sessions are not buffered */
     ck_assert_uint_eq(
-        raw_post(b.port, messages, base_slice(huge, NET_HTTP_PROBE_SIZE + 1), &answer), 413);
-    ck_assert_uint_eq(raw_post(b.port, messages, base_slice(huge, NET_HTTP_PROBE_SIZE), &answer),
-                      401);
+        raw_post(b.port, messages, base_slice(huge, NET_HTTP_PROBE_SIZE + 1), &response_body), 413);
+    ck_assert_uint_eq(
+        raw_post(b.port, messages, base_slice(huge, NET_HTTP_PROBE_SIZE), &response_body), 401);
     /* a valid session may send a large body */
     raw_body(&body, &client, session, 1, 3, 10, 2000, 1000);
     ck_assert_uint_gt(body.len, 2 * NET_HTTP_PROBE_SIZE - 10000);
@@ -362,15 +362,17 @@ START_TEST(hellos_of_other_versions)
         memcpy(h.credential.bytes, secret, sizeof secret - 1);
         other.versions = hellos[i].versions;
         ck_ok(neti_hello_begin(&h, &other, &err), err);
-        ck_assert_uint_eq(raw_post(b.port, hello, base_slice(h.request, h.request_len), &answer),
-                          hellos[i].status);
+        ck_assert_uint_eq(
+            raw_post(b.port, hello, base_slice(h.request, h.request_len), &response_body),
+            hellos[i].status);
         if (hellos[i].status == 200) {
-            ck_ok(neti_hello_end(&h, &other, base_buf_view(&answer), &made, &err), err);
+            ck_ok(neti_hello_end(&h, &other, base_buf_view(&response_body), &made, &err), err);
             ck_assert_uint_eq(made->version, hellos[i].agreed);
             neti_session_release(made);
         } else {
-            ck_assert_int_eq(base_buf_put_u8(&answer, 0), BASE_OK);
-            ck_assert_msg(strstr((char *)answer.data, "upgrade"), "%s", (char *)answer.data);
+            ck_assert_int_eq(base_buf_put_u8(&response_body, 0), BASE_OK);
+            ck_assert_msg(strstr((char *)response_body.data, "upgrade"), "%s",
+                          (char *)response_body.data);
         }
     }
 }

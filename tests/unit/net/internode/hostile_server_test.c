@@ -40,7 +40,7 @@ static void stop(void)
 {
     uint64_t replies = a.replies;
     server.honest_hello = true;
-    server.answer = good;
+    server.response_body = good;
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 99, 100, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, replies + 1, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(a.last_reply, 99);
@@ -160,7 +160,7 @@ static void changed_hello(struct raw_server *s, struct raw_conn *conn, bool hell
     struct base_err err = {0};
     (void)hello;
     base_buf_reset(&out);
-    ck_ok(neti_hello_answer(&s->sessions, &s->config, false, body, 1, &out, &err), err);
+    ck_ok(neti_hello_respond(&s->sessions, &s->config, false, body, 1, &out, &err), err);
     out.data[changed_byte] ^= 0x40;
     raw_conn_answer(conn, 200, base_buf_view(&out));
 }
@@ -180,7 +180,7 @@ START_TEST(hellos)
     server.honest_hello = false;
     a.internode->config.connect_timeout_ns = 150000000; /* for servers that never respond */
     for (size_t i = 0; i < BASE_COUNT(answers); i++) {
-        server.answer = answers[i];
+        server.response_body = answers[i];
         ck_assert_int_eq(peer_send(&a, server.address, 1, 0, i + 1, 10, PEER_TIMEOUT_MS), BASE_OK);
         ck_assert_msg(peers_run_until(&a.undelivered, i + 1, PEER_TIMEOUT_MS), "case %zu", i);
         ck_assert_uint_eq(a.last_undelivered, i + 1);
@@ -188,7 +188,7 @@ START_TEST(hellos)
     /* the log contains no escape sequences from the peer */
     ck_assert_ptr_null(strchr(a.logged, 0x1b));
     ck_assert_uint_eq(server.posts, 0);
-    server.answer = changed_hello;
+    server.response_body = changed_hello;
     uint64_t undelivered_count = a.undelivered;
     for (changed_byte = 0; changed_byte < 104; changed_byte += 3) {
         ck_assert_int_eq(
@@ -404,7 +404,7 @@ START_TEST(invalid_responses_leave_outcome_unknown)
                                                          redirects};
     uint64_t replies = 0;
     for (size_t i = 0; i < BASE_COUNT(answers); i++) {
-        server.answer = answers[i];
+        server.response_body = answers[i];
         uint64_t posts = server.posts;
         ck_assert_int_eq(peer_send(&a, server.address, 1, 0, i + 1, 10, PEER_TIMEOUT_MS), BASE_OK);
         ck_assert_msg(peers_run_until(&server.posts, posts + 1, PEER_TIMEOUT_MS) ||
@@ -414,7 +414,8 @@ START_TEST(invalid_responses_leave_outcome_unknown)
         ck_assert_msg(a.replies == replies && a.undelivered == 0,
                       "case %zu: %lu replies, %lu undelivered", i, (unsigned long)a.replies,
                       (unsigned long)a.undelivered);
-        server.answer = good; /* the next request succeeds even if this one is still pending */
+        server.response_body =
+            good; /* the next request succeeds even if this one is still pending */
         ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 500 + i, 10, PEER_TIMEOUT_MS),
                          BASE_OK);
         ck_assert_msg(peers_run_until(&a.replies, ++replies, PEER_TIMEOUT_MS),
@@ -451,7 +452,7 @@ static void ignored_reply(void)
 
 START_TEST(changed_chunks)
 {
-    server.answer = changed_chunk;
+    server.response_body = changed_chunk;
     for (changed_byte = 0; changed_byte < NETI_CHUNK_HEADER + NETI_FRAME_HEADER;
          changed_byte += changed_byte < 16 ? 1 : 7) {
         if (changed_byte < 4)
@@ -460,7 +461,7 @@ START_TEST(changed_chunks)
             refused_reply();
     }
     for (frame_version = 0; frame_version < 4; frame_version++) {
-        server.answer = other_version;
+        server.response_body = other_version;
         if (frame_version == NET_FRAME_VERSION)
             continue;
         refused_reply();
@@ -492,7 +493,7 @@ static void one_of_two(struct raw_server *s, struct raw_conn *conn, bool hello,
 
 START_TEST(half_of_the_replies)
 {
-    server.answer = one_of_two;
+    server.response_body = one_of_two;
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 2, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
@@ -525,11 +526,11 @@ static void no_session(struct raw_server *s, struct raw_conn *conn, bool hello,
 
 START_TEST(certainly_not_delivered)
 {
-    server.answer = signed_503;
+    server.response_body = signed_503;
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.undelivered, 1, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(server.hellos, 1);
-    server.answer = no_session; /* persists after a new hello, so retries must stop */
+    server.response_body = no_session; /* persists after a new hello, so retries must stop */
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 2, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.undelivered, 2, PEER_TIMEOUT_MS));
     peers_run_for(50);
@@ -544,7 +545,7 @@ END_TEST
 START_TEST(silent_server_bounds_connections)
 {
     uint64_t sent = 0;
-    server.answer = silent;
+    server.response_body = silent;
     for (uint32_t ms = 200; server.posts == 0; ms *= 2) {
         uint64_t end_ns = neti_now(a.internode) + ms * UINT64_C(1000000);
         for (uint64_t id = 1; id <= 30; id++, sent++) {

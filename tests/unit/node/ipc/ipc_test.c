@@ -609,7 +609,7 @@ START_TEST(malformed_requests_are_refused)
             request[j] = (uint8_t)rand_r(&seed);
         if (len)
             request[0] = (uint8_t)(i % 9); /* ADMIN is skipped: it could have an effect */
-        if (len && request[0] == NODEI_ASK_ADMIN)
+        if (len && request[0] == NODEI_REQUEST_ADMIN)
             continue;
         ck_assert_int_eq(nodei_handle_request(&answerer, base_slice(request, len), &answer), 0);
         ck_assert_uint_ge(answer.len, 1);

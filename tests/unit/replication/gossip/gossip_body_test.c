@@ -73,14 +73,14 @@ static void fake_alarm(struct repl_alarm *alarm, uint64_t at_ns)
 }
 
 /* A store port that stores nothing. */
-static enum repl_answer fake_submit(struct repl_store *store, struct repl_store_op *op)
+static enum repl_progress fake_submit(struct repl_store *store, struct repl_store_op *op)
 {
     (void)store;
     op->rc = op->kind == REPL_STORE_READ ? BASE_E_NOTFOUND : BASE_OK;
     return REPL_DONE;
 }
 
-static enum repl_answer fake_meta(struct repl_meta *meta, struct repl_meta_op *op)
+static enum repl_progress fake_meta(struct repl_meta *meta, struct repl_meta_op *op)
 {
     (void)meta;
     op->rc = BASE_E_STOPPED;

@@ -208,15 +208,15 @@ START_TEST(peer_epochs_are_recorded)
     cluster_run(&w, 5 * CLUSTER_S);
     uint64_t epoch = repl_epoch(w.nodes[0].repl);
     ck_assert_uint_eq(info(0, 1).epoch, epoch);
-    repli_gossip_heard_epoch(w.nodes[0].repl, w.nodes[1].host_id, epoch + 1);
+    repli_gossip_on_peer_epoch(w.nodes[0].repl, w.nodes[1].host_id, epoch + 1);
     ck_assert_uint_eq(info(0, 1).epoch, epoch + 1);
     ck_assert_uint_eq(info(0, 2).epoch, epoch);
-    repli_gossip_heard_epoch(w.nodes[0].repl, w.nodes[2].host_id, epoch + 1);
-    repli_gossip_heard_epoch(w.nodes[0].repl, w.nodes[2].host_id, epoch); /* an old message */
+    repli_gossip_on_peer_epoch(w.nodes[0].repl, w.nodes[2].host_id, epoch + 1);
+    repli_gossip_on_peer_epoch(w.nodes[0].repl, w.nodes[2].host_id, epoch); /* an old message */
     ck_assert_uint_eq(info(0, 2).epoch, epoch + 1);
     /* unknown host */
-    repli_gossip_heard_epoch(w.nodes[0].repl, (struct base_uuid){{9}}, epoch + 5);
-    repli_gossip_heard_epoch(w.nodes[0].repl, w.nodes[2].host_id, epoch + 3);
+    repli_gossip_on_peer_epoch(w.nodes[0].repl, (struct base_uuid){{9}}, epoch + 5);
+    repli_gossip_on_peer_epoch(w.nodes[0].repl, w.nodes[2].host_id, epoch + 3);
     ck_assert_uint_eq(info(0, 2).epoch, epoch + 3);
     cluster_world_fini(&w);
 }

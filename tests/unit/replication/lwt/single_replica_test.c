@@ -123,7 +123,7 @@ static void begin_update(struct wt_write *t, size_t node, int k, const char *exp
                                                BASE_CONDITION_EQ, BASE_CONDITION_WHOLE,
                                                (struct base_slice){0}, 0, &operand, 1),
                      BASE_OK);
-    t->write.what.condition = base_buf_view(&t->condition);
+    t->write.spec.condition = base_buf_view(&t->condition);
     wt_begin(t, node);
 }
 
@@ -194,7 +194,7 @@ START_TEST(conditions_are_checked)
     for (size_t i = 0; i < BASE_COUNT(bad); i++) {
         wt_write_init(&t, BASE_CL_ONE);
         wt_add(&t, 0, 1, 1, "x", 0);
-        t.write.what.condition = base_slice(bad[i], lens[i]);
+        t.write.spec.condition = base_slice(bad[i], lens[i]);
         wt_begin(&t, 0);
         ck_assert_int_eq(wt_finish(&t), BASE_E_INVALID);
         wt_write_fini(&t);

@@ -125,8 +125,8 @@ static void create_table_with_factor(size_t node, const char *factor)
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
     struct base_table *table = make_table(&lw.arena, "lab", "readings", "p k int; r v text");
-    struct base_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
-    c = log_change(node, &what);
+    struct base_change spec = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
+    c = log_change(node, &spec);
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
 }
@@ -168,7 +168,7 @@ static int put_row_of(size_t node, uint8_t key, int consistency)
     ck_assert_int_eq(base_mutation_put_row(&mutations, table->id, base_buf_view(&pkey),
                                            base_buf_view(&ckey), base_buf_view(&row)),
                      BASE_OK);
-    struct repl_write write = {.what = {.mutations = base_buf_view(&mutations),
+    struct repl_write write = {.spec = {.mutations = base_buf_view(&mutations),
                                         .mutation_count = 1,
                                         .consistency = consistency},
                                .done = write_done,
@@ -384,10 +384,10 @@ START_TEST(a_dead_member_is_removed)
                                                               .host_id = lw.w.nodes[3].host_id},
                                         &bytes),
                      BASE_OK);
-    struct base_change what = {.kind = BASE_CHANGE_TOPOLOGY,
+    struct base_change spec = {.kind = BASE_CHANGE_TOPOLOGY,
                                .expected_epoch = log_epoch(0),
                                .topology = base_buf_view(&bytes)};
-    struct log_change *c = log_change(0, &what);
+    struct log_change *c = log_change(0, &spec);
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
     ck_assert(cluster_run_until(&lw.w, nothing_moves, NULL, 60 * CLUSTER_S));

@@ -109,15 +109,15 @@ static void change_done(struct repl_change *change)
         cluster_fail(&lw.w, "%s: %s, and no text", c->name, base_err_words(change->outcome.rc));
 }
 
-struct log_change *log_change(size_t node, const struct base_change *what)
+struct log_change *log_change(size_t node, const struct base_change *spec)
 {
     BASE_ASSERT(lw.change_count < LOG_CHANGES_MAX);
     struct log_change *c = &lw.changes[lw.change_count++];
-    c->what = *what;
+    c->spec = *spec;
     c->node = node;
     snprintf(c->name, sizeof c->name, "change %zu", lw.change_count);
     c->asked_ns = lw.w.now_ns;
-    c->change = (struct repl_change){.change = &c->what, .done = change_done, .ctx = c};
+    c->change = (struct repl_change){.change = &c->spec, .done = change_done, .ctx = c};
     cluster_node_sync_clock(&lw.w.nodes[node]);
     repl_change_start(lw.w.nodes[node].repl, &c->change);
     return c;
@@ -126,9 +126,9 @@ struct log_change *log_change(size_t node, const struct base_change *what)
 struct log_change *log_create(size_t node, const char *name)
 {
     char *kept = base_arena_strdup(&lw.arena, base_slice_str(name));
-    struct base_change what =
+    struct base_change spec =
         make_create_keyspace(&lw.arena, repl_schema(lw.w.nodes[node].repl), kept);
-    struct log_change *c = log_change(node, &what);
+    struct log_change *c = log_change(node, &spec);
     snprintf(c->name, sizeof c->name, "%s", name);
     c->creates = true;
     return c;
@@ -155,13 +155,13 @@ static bool all_serve(struct cluster_world *w, void *ctx)
     return true;
 }
 
-static _Noreturn void fail_with_stages(const char *what)
+static _Noreturn void fail_with_stages(const char *spec)
 {
     for (size_t i = 0; i < lw.w.node_count; i++)
         if (cluster_node_is_up(&lw.w.nodes[i]))
             fprintf(stderr, "node %zu: epoch %llu: %s\n", i, (unsigned long long)log_epoch(i),
                     repl_stage_text(lw.w.nodes[i].repl));
-    cluster_fail(&lw.w, "%s", what);
+    cluster_fail(&lw.w, "%s", spec);
 }
 
 void log_run_until_all_serve(uint64_t max_ns)

@@ -50,14 +50,14 @@ static void take_drop(struct repl_transport *transport, struct repl_inbound *in)
     ck_assert_ptr_eq(in, &t.in);
     t.given_back++;
 }
-static enum repl_answer store_nothing(struct repl_store *store, struct repl_store_op *op)
+static enum repl_progress store_nothing(struct repl_store *store, struct repl_store_op *op)
 {
     (void)store;
     op->rc = op->kind == REPL_STORE_SYNC ? BASE_OK
                                          : base_err_set(&op->err, BASE_E_NOTFOUND, "no such table");
     return REPL_DONE;
 }
-static enum repl_answer meta_keep(struct repl_meta *meta, struct repl_meta_op *op)
+static enum repl_progress meta_keep(struct repl_meta *meta, struct repl_meta_op *op)
 {
     (void)meta;
     if (op->kind == REPL_META_PUT) {

@@ -308,7 +308,7 @@ START_TEST(pieces_are_checked)
         repli_checkpoint_open(&served);
         repli_incoming_init(&incoming);
         repli_event_begin(repl);
-        served.forget.fired = repl->metadata->learner.checkpoint.forget.fired;
+        served.expiry.fired = repl->metadata->learner.checkpoint.expiry.fired;
         while (piece == REPLI_PIECE_MORE && !bent) {
             base_buf_reset(&body);
             ck_assert_int_eq(repli_checkpoint_put(repl, &served, 0, incoming.epoch,
@@ -416,7 +416,7 @@ END_TEST
 /* The kind of catalog operation that fails on one node, such as storing a vote or an entry. The
  * other nodes continue. The failing node reports the cause and resumes without a restart. */
 static enum repl_meta_kind failing;
-static enum repl_answer fail_some(struct repl_meta *meta, struct repl_meta_op *op)
+static enum repl_progress fail_some(struct repl_meta *meta, struct repl_meta_op *op)
 {
     if (op->kind != failing)
         return cluster_meta_ops.submit(meta, op);

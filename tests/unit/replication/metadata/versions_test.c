@@ -58,8 +58,8 @@ START_TEST(rolling_upgrade_enables_features_last)
         repl = lw.w.nodes[i].repl;
         if (i == 2)
             break;
-        ck_assert(!repl_has(repl, REPL_FEATURE_MADE_UP));
-        ck_fails(repl_need(repl, REPL_FEATURE_MADE_UP, &err), BASE_E_INVALID, err);
+        ck_assert(!repl_has(repl, REPL_FEATURE_TEST_ONLY));
+        ck_fails(repl_need(repl, REPL_FEATURE_TEST_ONLY, &err), BASE_E_INVALID, err);
         ck_assert_msg(strstr(err.text, lw.w.nodes[2].address), "%s", err.text);
         ck_assert_msg(!strstr(err.text, lw.w.nodes[0].address), "%s", err.text);
         c = make_made_up(i, "early");
@@ -69,7 +69,7 @@ START_TEST(rolling_upgrade_enables_features_last)
     }
     for (size_t i = 0; i < 3; i++) {
         ck_assert_uint_eq(repl_version(lw.w.nodes[i].repl), next.greatest);
-        ck_assert(repl_has(lw.w.nodes[i].repl, REPL_FEATURE_MADE_UP));
+        ck_assert(repl_has(lw.w.nodes[i].repl, REPL_FEATURE_TEST_ONLY));
     }
     c = make_made_up(0, "ripe");
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);

@@ -36,7 +36,7 @@ static void begin_cas(struct wt_write *t, size_t node, int k, const char *expect
     wt_add(t, node, k, 1, value, 0);
     ck_assert_int_eq(
         registers_put_condition(&t->condition, ckey_of(1), 3, expected ? expected : ""), BASE_OK);
-    t->write.what.condition = base_buf_view(&t->condition);
+    t->write.spec.condition = base_buf_view(&t->condition);
     wt_begin(t, node);
 }
 
@@ -155,7 +155,7 @@ START_TEST(identical_proposals_have_one_winner)
             wt_write_init(&t[i], BASE_CL_QUORUM);
             wt_add(&t[i], i, k, 1, "same", ts);
             ck_assert_int_eq(registers_put_condition(&t[i].condition, ckey_of(1), 3, ""), BASE_OK);
-            t[i].write.what.condition = base_buf_view(&t[i].condition);
+            t[i].write.spec.condition = base_buf_view(&t[i].condition);
             wt_begin(&t[i], i);
             cluster_run(&w, cluster_draw_ns(&w, 200 * CLUSTER_MS));
         }
@@ -222,7 +222,7 @@ START_TEST(contended_updates_all_succeed)
         ck_assert_int_eq(base_buf_put_varint(condition, 1), BASE_OK);
         ck_assert_int_eq(base_condition_put_row(condition, BASE_CONDITION_EXISTS, ckey_of(1)),
                          BASE_OK);
-        t[i].write.what.condition = base_buf_view(condition);
+        t[i].write.spec.condition = base_buf_view(condition);
         wt_begin(&t[i], (size_t)i % 3);
     }
     for (int i = 0; i < RACERS; i++) {

@@ -23,7 +23,7 @@ enum { ACCOUNTS = BANK_ACCOUNTS, CLIENTS = 6 };
 
 struct job {
     struct repl_transaction transaction;
-    struct base_transaction what;
+    struct base_transaction spec;
     struct base_transaction_read reads[ACCOUNTS];
     struct base_transaction_partition partitions[ACCOUNTS];
     struct base_read cmds[ACCOUNTS];
@@ -65,13 +65,13 @@ static void put_account(struct job *j, int k, struct bank_account a)
     wt_add(&j->writes, j->node, k, 1, text, 0);
 }
 
-static int decide(struct base_transaction *what, struct base_err *err)
+static int decide(struct base_transaction *spec, struct base_err *err)
 {
-    struct job *j = BASE_CONTAINER(what, struct job, what);
+    struct job *j = BASE_CONTAINER(spec, struct job, spec);
     (void)err;
     for (int i = 0; i < j->model.count; i++) {
-        read_account(&what->reads[i], &j->model.values[i]);
-        what->reads[i].rows = NULL;
+        read_account(&spec->reads[i], &j->model.values[i]);
+        spec->reads[i].rows = NULL;
     }
     wt_write_fini(&j->writes);
     wt_write_init(&j->writes, BASE_CL_QUORUM);
@@ -79,8 +79,8 @@ static int decide(struct base_transaction *what, struct base_err *err)
     for (int i = 0; i < j->model.count; i++)
         if (j->model.changed[i])
             put_account(j, j->model.accounts[i], j->model.values[i]);
-    what->mutations = base_buf_view(&j->writes.mutations);
-    what->mutation_count = j->writes.write.what.mutation_count;
+    spec->mutations = base_buf_view(&j->writes.mutations);
+    spec->mutation_count = j->writes.write.spec.mutation_count;
     return BASE_OK;
 }
 
@@ -114,13 +114,13 @@ static void begin(struct job *j, size_t node)
         j->reads[i] = (struct base_transaction_read){.table = wt_table, .cmd = &j->cmds[i]};
         j->partitions[i] = (struct base_transaction_partition){wt_table->id, key};
     }
-    j->what = (struct base_transaction){.reads = j->reads,
+    j->spec = (struct base_transaction){.reads = j->reads,
                                         .read_count = (size_t)j->model.count,
                                         .partitions = j->partitions,
                                         .partition_count = (size_t)j->model.count,
                                         .consistency = j->consistency,
                                         .decide = decide};
-    j->transaction = (struct repl_transaction){.what = &j->what, .done = job_done};
+    j->transaction = (struct repl_transaction){.spec = &j->spec, .done = job_done};
     repl_transaction_start(w.nodes[node].repl, &j->transaction);
 }
 
@@ -177,7 +177,7 @@ START_TEST(transfers_from_any_node)
         init_job(&j, bank_make_transfer(2, 3, 40));
         const uint64_t from = w.now_ns;
         ck_assert_int_eq(run(&j, (size_t)i, 0), BASE_OK);
-        ck_assert_uint_eq(j.what.mutation_count, i < 2 ? 2 : 0);
+        ck_assert_uint_eq(j.spec.mutation_count, i < 2 ? 2 : 0);
         ck_assert_uint_lt(w.now_ns - from, 100 * CLUSTER_MS);
         init_job(&j, bank_make_audit());
         ck_assert_int_eq(run(&j, (size_t)(i + 1) % 4, 0), BASE_OK);

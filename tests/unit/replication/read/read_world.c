@@ -241,11 +241,12 @@ static void execute_store_op(struct rw_node *node, struct repl_store_op *op)
     source->ops->close(source);
 }
 
-static enum repl_answer port_submit(struct repl_store *store, struct repl_store_op *op)
+static enum repl_progress port_submit(struct repl_store *store, struct repl_store_op *op)
 {
     struct rw_node *node = BASE_CONTAINER(store, struct rw_node, store_port);
     struct rw_world *w = node->world;
-    enum repl_answer answer = below(&w->rng, 100) >= w->pending_percent ? REPL_DONE : REPL_PENDING;
+    enum repl_progress answer =
+        below(&w->rng, 100) >= w->pending_percent ? REPL_DONE : REPL_PENDING;
     outside(w, true);
     if (answer == REPL_DONE) {
         execute_store_op(node, op);
@@ -259,7 +260,7 @@ static enum repl_answer port_submit(struct repl_store *store, struct repl_store_
 }
 static const struct repl_store_ops store_ops = {port_submit};
 
-static enum repl_answer port_meta(struct repl_meta *meta, struct repl_meta_op *op)
+static enum repl_progress port_meta(struct repl_meta *meta, struct repl_meta_op *op)
 {
     (void)meta;
     ck_assert_msg(op->kind == REPL_META_PUT && strcmp(op->key, REPL_CURRENT_KEY) == 0,

@@ -395,7 +395,7 @@ START_TEST(a_replica_checks_what_it_is_asked)
         base_buf_reset(&body);
         ck_assert_int_eq(base_command_encode(&request, &body), BASE_OK);
         repli_event_begin(world.nodes[node_index].repl);
-        enum repl_answer answer = repli_replica_read_start(
+        enum repl_progress answer = repli_replica_read_start(
             world.nodes[node_index].repl, base_buf_view(&body), false, NULL, NULL, &r);
         ck_assert_int_eq(answer, REPL_DONE);
         ck_assert_int_eq(r->rc, BASE_E_STALE);

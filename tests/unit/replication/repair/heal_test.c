@@ -536,7 +536,7 @@ START_TEST(batch_that_lost_its_tombstone_is_finished_again)
     char first[CC_PATH_LEN], second[CC_PATH_LEN];
     start((struct wt_options){.nodes = 3, .rf = 3});
     wt_write_init(&write, BASE_CL_ALL);
-    write.write.what.logged = true;
+    write.write.spec.logged = true;
     wt_add(&write, 0, 0, 1, "v", 0);
     wt_add(&write, 0, 1, 1, "v", 0);
     wt_begin(&write, 0);
@@ -572,8 +572,8 @@ static void begin_insert(struct wt_write *write, size_t coordinator, int k, cons
     ck_assert_int_eq(base_buf_put_varint(&write->condition, 1), BASE_OK);
     ck_assert_int_eq(base_condition_put_row(&write->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
-    write->write.what.condition = base_buf_view(&write->condition);
-    write->write.what.local_serial = is_local_serial;
+    write->write.spec.condition = base_buf_view(&write->condition);
+    write->write.spec.local_serial = is_local_serial;
     wt_begin(write, coordinator);
 }
 

@@ -314,7 +314,7 @@ static void leave_out(struct base_uuid host_id)
 {
     const struct ring_state *ring = repl_ring(w.nodes[0].repl);
     struct base_buf bytes;
-    if (ring->members[ring_member_find(ring, host_id)].left_out)
+    if (ring->members[ring_member_find(ring, host_id)].excluded)
         return;
     base_buf_init(&bytes, 4096);
     ck_assert_int_eq(
@@ -329,7 +329,7 @@ static void leave_out(struct base_uuid host_id)
 /* Repair proceeds without an excluded node. That node returns, fails again before or while it
  * streams its rows, and then returns permanently. It must not resurrect rows whose tombstones were
  * purged meanwhile. */
-START_TEST(left_out)
+START_TEST(excluded)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .gc_grace_s = 40, .tune = often});
     wt_start_all();
@@ -457,7 +457,7 @@ int main(void)
     tcase_add_test(tcase, full);
     tcase_add_test(tcase, fewer_members_than_the_replication_factor);
     tcase_add_test(tcase, tombstone_is_purged_after_repair);
-    tcase_add_loop_test(tcase, left_out, 0, 8);
+    tcase_add_loop_test(tcase, excluded, 0, 8);
     tcase_add_test(tcase, data_centre_was_away);
     tcase_add_loop_test(tcase, tombstone_gc_mode_is_respected, 0, 2);
     tcase_add_test(tcase, auto_repair_restarts_on_ownership_change);

@@ -158,10 +158,10 @@ START_TEST(settling_needs_the_new_replica)
         ck_assert_int_lt(++k, ROWS);
     wt_write_init(&t, BASE_CL_ONE);
     wt_add(&t, 0, k, 2, "derived", 0);
-    t.write.what.mutations = base_buf_view(&t.mutations);
+    t.write.spec.mutations = base_buf_view(&t.mutations);
     cluster_node_sync_clock(&w.nodes[0]);
     repli_event_begin(w.nodes[0].repl);
-    repli_write_settle(w.nodes[0].repl, &t.write);
+    repli_write_deliver_or_hint(w.nodes[0].repl, &t.write);
     repli_event_end(w.nodes[0].repl);
     ck_assert_int_eq(wt_finish(&t), BASE_E_TIMEOUT);
     wt_write_fini(&t);

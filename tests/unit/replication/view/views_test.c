@@ -117,7 +117,7 @@ static void write_one(struct write *t)
     while (t->mutations.len == 0)
         vl_draw_write(&t->mutations);
     t->done = false;
-    t->write.what = (struct base_write){.mutations = base_buf_view(&t->mutations),
+    t->write.spec = (struct base_write){.mutations = base_buf_view(&t->mutations),
                                         .mutation_count = 1,
                                         .consistency = levels[rng_below(&vl.rng, 3)]};
     t->write.done = write_done;
@@ -284,8 +284,8 @@ static void read_lines(const struct base_table *of, const struct base_table *vie
 static void compare(size_t nodes)
 {
     static struct vl_lines expected, found;
-    char what[32];
-    snprintf(what, sizeof what, "seed %llu", (unsigned long long)seed);
+    char spec[32];
+    snprintf(spec, sizeof spec, "seed %llu", (unsigned long long)seed);
     vl.now_s = base_clock_wall_s(&w.nodes[0].clock.base) + 100; /* after all TTLs have expired */
     const struct base_schema *now = repl_schema(w.nodes[0].repl);
     const struct base_table *t = base_schema_table(now, S("lab"), S("t"));
@@ -293,7 +293,7 @@ static void compare(size_t nodes)
     for (size_t v = 0; v < t->view_count; v++) {
         read_lines(t, t->views[v], NODES, &expected);
         read_lines(t->views[v], t->views[v], nodes, &found);
-        ck_assert(vl_equal(what, t->views[v], &expected, &found));
+        ck_assert(vl_equal(spec, t->views[v], &expected, &found));
     }
 }
 

@@ -32,7 +32,7 @@ static void begin(unsigned nodes, unsigned coordinator_only_count, unsigned star
 static void add_batch(struct wt_write *t, size_t node, int from, int level)
 {
     wt_write_init(t, level);
-    t->write.what.logged = true;
+    t->write.spec.logged = true;
     int64_t ts = cluster_node_timestamp(&w.nodes[node]);
     for (int k = from; k < from + PARTITIONS; k++)
         wt_add(t, node, k, 1, "x", ts);
@@ -163,7 +163,7 @@ START_TEST(no_hint_before_a_replica_has_the_batch)
            owners[2] == other)
         k++;
     wt_write_init(&t, BASE_CL_ONE);
-    t.write.what.logged = true;
+    t.write.spec.logged = true;
     for (size_t n = 0, at = k; n < 2; at++) { /* two partitions with the same replicas */
         size_t these[4];
         if (wt_owners(0, (int)at, these) == 3 && these[0] != other && these[1] != other &&

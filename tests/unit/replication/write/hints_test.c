@@ -546,7 +546,7 @@ END_TEST
 static void add_batch(struct wt_write *t, size_t node, int from, int n)
 {
     wt_write_init(t, BASE_CL_QUORUM);
-    t->write.what.logged = true;
+    t->write.spec.logged = true;
     int64_t ts = cluster_node_timestamp(&w.nodes[node]);
     for (int k = from; k < from + n; k++)
         wt_add(t, node, k, 1, "x", ts);
@@ -679,7 +679,7 @@ START_TEST(batchlog_endpoint_is_unreachable)
         cluster_node_kill(&w.nodes[2], false);
     w.options.refused_percent = 100;
     add_batch(&t, 0, 0, 8);
-    t.write.what.consistency = BASE_CL_ONE;
+    t.write.spec.consistency = BASE_CL_ONE;
     wt_begin(&t, 0);
     int rc = wt_finish(&t);
     if (_i) {

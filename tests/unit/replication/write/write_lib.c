@@ -203,7 +203,7 @@ void wt_write_init(struct wt_write *t, int consistency)
     base_buf_init(&t->mutations, (size_t)1 << 30);
     base_buf_init(&t->condition, (size_t)1 << 30);
     base_buf_init(&t->current, (size_t)1 << 30);
-    t->write.what.consistency = consistency;
+    t->write.spec.consistency = consistency;
     t->write.done = write_done;
 }
 
@@ -243,7 +243,7 @@ static void add_row(struct wt_write *t, int k, int c, struct base_buf *row)
     ck_assert_int_eq(base_mutation_put_row(&t->mutations, wt_table->id, base_buf_view(&pkey),
                                            base_buf_view(&ckey), base_buf_view(row)),
                      BASE_OK);
-    t->write.what.mutation_count++;
+    t->write.spec.mutation_count++;
     base_buf_fini(&pkey);
     base_buf_fini(&ckey);
     base_buf_fini(row);
@@ -286,7 +286,7 @@ void wt_add_count(struct wt_write *t, size_t node, int k, int c, int64_t n)
 
 void wt_begin(struct wt_write *t, size_t node)
 {
-    t->write.what.mutations = base_buf_view(&t->mutations);
+    t->write.spec.mutations = base_buf_view(&t->mutations);
     cluster_node_sync_clock(&w.nodes[node]);
     repl_write_start(w.nodes[node].repl, &t->write);
 }
@@ -496,5 +496,5 @@ void wt_init_if_not_exists(struct wt_write *t, size_t node, int k, const char *v
     ck_assert_int_eq(base_buf_put_varint(&t->condition, 1), BASE_OK);
     ck_assert_int_eq(base_condition_put_row(&t->condition, BASE_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
-    t->write.what.condition = base_buf_view(&t->condition);
+    t->write.spec.condition = base_buf_view(&t->condition);
 }

@@ -178,7 +178,7 @@ START_TEST(damaged_and_unknown_are_refused)
     wt_write_fini(&t);
     wt_write_init(&t, BASE_CL_ONE);
     wt_add(&t, 0, 1, 1, "x", 0);
-    t.write.what.mutation_count = 2;
+    t.write.spec.mutation_count = 2;
     wt_begin(&t, 0);
     ck_assert_int_eq(wt_finish(&t), BASE_E_INVALID);
     wt_write_fini(&t);

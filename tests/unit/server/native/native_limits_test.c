@@ -421,7 +421,7 @@ static pthread_t loop_thread;
 static const struct cql_port_ops *loop_ops;
 static _Atomic int transactions_on_loop;
 
-static enum cql_answer count_transaction(struct cql_ports *ports, struct cql_transaction *what)
+static enum cql_progress count_transaction(struct cql_ports *ports, struct cql_transaction *what)
 {
     transactions_on_loop += pthread_equal(pthread_self(), loop_thread) != 0;
     return loop_ops->transact(ports, what);
