@@ -12,6 +12,7 @@
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 #include "tests/lib/ck.h"
+#include "tests/lib/scale.h"
 #include "tests/unit/replication/read/read_world.h"
 
 static struct rw_world world;
