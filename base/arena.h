@@ -13,7 +13,7 @@ struct base_arena {
     uint8_t *p;   /* next free byte */
     uint8_t *end; /* end of the current chunk */
     struct base_arena_chunk *chunks;
-    size_t chunk_size;
+    size_t chunk_size; /* minimum size of the next chunk */
     size_t size_bytes; /* total size of all chunks */
 };
 
@@ -21,6 +21,7 @@ void base_arena_init(struct base_arena *arena);
 void base_arena_fini(struct base_arena *arena); /* Frees all chunks. The arena may be used again. */
 /* Releases all allocations but keeps one chunk, so that a request loop does not call malloc(). */
 void base_arena_reset(struct base_arena *arena);
+/* Allocates from a new chunk. This is the slow path of base_arena_alloc_aligned(). */
 void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align);
 /* Returns `size` uninitialized bytes, or NULL if memory is exhausted. `align` must be a power of
  * two, at most 16. */

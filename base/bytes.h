@@ -291,6 +291,7 @@ BASE_MUST static inline bool base_get_u8(struct base_reader *r, uint8_t *v)
     *v = *r->p++;
     return true;
 }
+/* Reads exactly `len` bytes. `*s` borrows from the reader's input. */
 BASE_MUST static inline bool base_get_raw(struct base_reader *r, size_t len, struct base_slice *s)
 {
     if (BASE_UNLIKELY(base_reader_left(r) < len)) {
@@ -343,7 +344,7 @@ bool base_uuid_parse(struct base_slice text, struct base_uuid *id);
 /* Finds the candidate that is closest to a misspelled word, for "Did you mean ...?" hints. */
 struct base_nearest {
     struct base_slice word, found; /* `found` borrows the best candidate; empty if none is close */
-    size_t distance;
+    size_t distance; /* a better candidate must have a smaller edit distance than this */
 };
 /* Starts a search for the closest match to `word`. Pass each candidate to base_nearest_offer(). */
 struct base_nearest base_nearest_to(struct base_slice word);

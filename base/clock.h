@@ -1,5 +1,5 @@
-/* Ports for the clock and the random number generator. Monotonic time and wall-clock time are
- * distinct types. Thread-safe. */
+/* Injected interfaces (ports) for the clock and the random number generator. Monotonic time and
+ * wall-clock time are distinct types. Thread-safe. */
 #ifndef BASE_CLOCK_H
 #define BASE_CLOCK_H
 

@@ -31,6 +31,7 @@ struct base_job {
     uint64_t due_ns;
 };
 
+/* The executor's worker queues. */
 enum base_lane {
     BASE_LANE_SYNC,    /* commit log syncs, which never queue behind long jobs */
     BASE_LANE_FLUSH,   /* memtable flushes */
@@ -46,6 +47,7 @@ struct base_executor_ops {
     /* Queues a job, which must not already be posted. May be called from any thread, including from
      * a step. Never blocks and never runs the step in the caller. */
     void (*post)(struct base_executor *executor, struct base_job *job);
+    /* Returns whether the executor has begun to shut down. */
     bool (*stopping)(struct base_executor *executor);
     /* Lets background work progress while the caller waits for it (backpressure, close). The
      * production implementation only sleeps, until some job finishes or `timeout_ns` elapses. The

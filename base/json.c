@@ -11,6 +11,8 @@ void base_json_begin(struct base_json_reader *r, struct base_slice json)
     *r = (struct base_json_reader){json.data, json.data, json.data + json.len, 0, 0, VALUE};
 }
 
+/* Reports a syntax error at the current position. `expected` describes what would be valid
+ * there. */
 static int fail(const struct base_json_reader *r, const char *expected, struct base_err *err)
 {
     size_t at = (size_t)(r->p - r->start);
@@ -30,6 +32,7 @@ static void after_value(struct base_json_reader *r)
     r->expect = r->depth ? COMMA_OR_END : DONE;
 }
 
+/* Enters an object or an array. Fails with LIMIT if the nesting is too deep. */
 static int open_level(struct base_json_reader *r, bool object, struct base_err *err)
 {
     if (r->depth == BASE_JSON_DEPTH_MAX)
@@ -90,6 +93,7 @@ static int scan_string(struct base_json_reader *r, struct base_json_token *token
     return BASE_OK;
 }
 
+/* Skips decimal digits and returns their number. */
 static size_t digits(struct base_json_reader *r)
 {
     const uint8_t *from = r->p;
@@ -125,6 +129,7 @@ static int scan_number(struct base_json_reader *r, struct base_json_token *token
     return BASE_OK;
 }
 
+/* Scans the literal `word` (true, false or null) as a token of `kind`. */
 static int scan_word(struct base_json_reader *r, const char *word, enum base_json_kind kind,
                      struct base_json_token *token, struct base_err *err)
 {
@@ -181,6 +186,7 @@ static int scan_value(struct base_json_reader *r, struct base_json_token *token,
     return rc;
 }
 
+/* Scans a member name and the colon after it. */
 static int scan_key(struct base_json_reader *r, struct base_json_token *token, struct base_err *err)
 {
     if (r->p >= r->end || *r->p != '"')

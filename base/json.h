@@ -61,7 +61,7 @@ struct base_json_walk {
     struct base_json_token key;   /* the member's name, in an object */
     struct base_json_token first; /* the value's first token, which is all of a scalar */
     struct base_slice value;      /* text of the whole value */
-    bool inside;
+    bool inside;                  /* the opening bracket has been read */
 };
 void base_json_walk_begin(struct base_json_walk *walk, struct base_slice json);
 /* Advances to the next member or element, or sets `*more` to false at the end. Returns INVALID if
@@ -81,8 +81,8 @@ struct base_json_writer {
     struct base_buf *out;
     uint64_t has_member; /* one bit per nesting level, set if the next item needs a comma */
     int depth;
-    bool after_key;
-    int rc;
+    bool after_key; /* a key has been written and its value comes next */
+    int rc;         /* the first error, or BASE_OK */
 };
 void base_json_writer_init(struct base_json_writer *w, struct base_buf *out);
 void base_json_open_object(struct base_json_writer *w);

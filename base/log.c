@@ -41,6 +41,7 @@ static const struct {
               {"TRACE", BASE_LOG_TRACE},
               {"ALL", BASE_LOG_TRACE}};
 
+/* Writes the logger's displayed name, such as "lsm.compaction". */
 static void part_name(size_t part, char name[32])
 {
     snprintf(name, 32, "%s", parts[part]);
@@ -48,6 +49,7 @@ static void part_name(size_t part, char name[32])
         *at = '.';
 }
 
+/* Sets one logger's explicit level and recomputes the effective levels of all loggers. */
 static void set_level(struct base_log *log, size_t part, signed char level)
 {
     atomic_store(&log->explicit_levels[part], level);
@@ -84,7 +86,8 @@ void base_log_reset(struct base_log *log)
         set_level(log, i, i ? INHERITED : BASE_LOG_INFO);
 }
 
-/* Returns whether `name` is `full_name`, with or without the module. */
+/* Returns whether `name` is `full_name`, or what follows its first dot: both "lsm.compaction" and
+ * "compaction" match "lsm.compaction". */
 static bool matches_name(struct base_slice name, const char *full_name)
 {
     const char *dot = strchr(full_name, '.');
@@ -92,6 +95,7 @@ static bool matches_name(struct base_slice name, const char *full_name)
            (dot && base_slice_equal_nocase(name, base_slice_str(dot + 1)));
 }
 
+/* Looks up a logger by its name or alias. Fails with NOTFOUND, listing the valid names. */
 static int find_part(struct base_slice name, size_t *part, struct base_err *err)
 {
     char all[512] = "", known[32];

@@ -1,9 +1,9 @@
-/* Logging. Each event is one line, sent to a sink that the composition root installs. By default
- * nothing is logged, so the library is silent when embedded in a host process. Thread-safe.
+/* Logging. Each event is one line, sent to a sink that the application installs. By default nothing
+ * is logged, so the library is silent when embedded in a host process. Thread-safe.
  *
- * Each logger (a "part") has its own level, which may change at any time. Loggers correspond to
- * source directories. The makefile assigns one to each file (BASE_LOG_MODULE), so calls do not name
- * it. A disabled message costs a load and a branch, and its arguments are not evaluated. */
+ * Each logger has its own level, which may change at any time. Loggers correspond to source
+ * directories. The makefile assigns one to each file (BASE_LOG_MODULE), so calls do not name it. A
+ * disabled message costs a load and a branch, and its arguments are not evaluated. */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 
@@ -72,7 +72,7 @@ struct base_log {
     _Atomic signed char levels[BASE_LOG_PART_COUNT]; /* effective levels; -1 means off */
     _Atomic signed char
         explicit_levels[BASE_LOG_PART_COUNT]; /* explicit levels; the rest are inherited */
-    _Atomic unsigned changes;
+    _Atomic unsigned changes;                 /* counts level changes, to detect concurrent ones */
 };
 
 void base_log_init(struct base_log *log, enum base_log_level level,
@@ -86,7 +86,7 @@ void base_log_init(struct base_log *log, enum base_log_level level,
  * names. */
 BASE_MUST int base_log_set(struct base_log *log, struct base_slice part, struct base_slice level,
                            struct base_err *err);
-/* Applies a comma-separated list of part=level settings, which may be empty. */
+/* Applies a comma-separated list of logger=level settings, which may be empty. */
 BASE_MUST int base_log_set_all(struct base_log *log, const char *levels, struct base_err *err);
 void base_log_reset(struct base_log *log); /* resets all loggers to INFO */
 /* Returns the name of the level explicitly set for logger `i`, or NULL if it inherits its level.

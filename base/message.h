@@ -27,7 +27,7 @@ enum base_message_flag {
 
 struct base_message {
     uint8_t verb;
-    uint8_t flags;
+    uint8_t flags; /* enum base_message_flag */
     /* Request id, unique within the sender's generation. A reply carries the id of its request. */
     uint64_t id;
     /* host id; for a coordinator-only node, a random id that lasts for its lifetime */

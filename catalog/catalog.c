@@ -36,6 +36,7 @@ static int corrupt(struct base_slice key, struct base_err *err)
                         BASE_SLICE_ARG(key));
 }
 
+/* Builds the key "local/NAME" in `out` and returns it. */
 static struct base_slice local_key(char out[KEY_LEN_MAX], const char *name)
 {
     int len = snprintf(out, KEY_LEN_MAX, "local/%s", name);
@@ -201,8 +202,8 @@ int cat_log_first(struct cat_catalog *cat, uint64_t *first, struct base_err *err
 struct log_write {
     struct cat_pair *pairs;
     uint8_t (*keys)[LOG_KEY_LEN]; /* keys of the entries to delete */
-    size_t count, cut;
-    uint8_t kept[16], epoch[8];
+    size_t count, cut;            /* The numbers of used entries in `pairs` and in `keys`. */
+    uint8_t kept[16], epoch[8];   /* Storage for the encoded values of "log_kept" and "epoch". */
     struct base_buf schema;
 };
 

@@ -1,7 +1,8 @@
 /* Catalog: a transactional key-value store for the metadata log, the state that it produces, and
  * the node's identity and local state (docs/formats/catalog.md). It is stored in LMDB and accessed
- * through a port. LMDB does its own I/O and bypasses the fault-injecting file system, so the
- * simulator uses an in-memory implementation (tests/lib/mem_catalog.c).
+ * through a port (an injected interface, struct cat_ops). LMDB does its own I/O and bypasses the
+ * fault-injecting file system, so the simulator uses an in-memory implementation
+ * (tests/lib/mem_catalog.c).
  *
  * Values are checksummed; reading a corrupt one returns CORRUPT with a message that names the key.
  * A write is durable when the call returns. The file grows on MDB_MAP_FULL. All functions are
@@ -71,7 +72,7 @@ BASE_MUST int cat_identity_put(struct cat_catalog *cat, const struct cat_identit
  * receive both in full. */
 struct cat_log_keep {
     uint64_t entries; /* maximum number of entries; 0 retains all, regardless of `bytes` */
-    uint64_t bytes, state_bytes_max;
+    uint64_t bytes, state_bytes_max; /* `bytes` is the maximum total size of the entries. */
 };
 
 /* Appends entry `epoch` (1, 2, ...) to the metadata log; `change` is the encoded change that leads

@@ -46,7 +46,7 @@ struct lmdb_catalog {
     struct cat_catalog base;
     MDB_env *env;
     MDB_dbi dbi;
-    pthread_rwlock_t gate;
+    pthread_rwlock_t gate; /* held shared by a transaction, and exclusively to resize or reopen */
     pthread_mutex_t file_lock;     /* guards `validated`; held by a writer; taken before `gate` */
     struct stat validated;         /* the data file when it was last known to be valid */
     size_t map_size, map_size_max; /* guarded by `gate` */
@@ -61,6 +61,7 @@ static struct lmdb_catalog *as_lmdb_catalog(struct cat_catalog *cat)
     return BASE_CONTAINER(cat, struct lmdb_catalog, base);
 }
 
+/* Converts an LMDB result or an errno to a Ringlet error code. */
 static int translate_error(int mdb)
 {
     switch (mdb) {
@@ -98,11 +99,14 @@ static int fail_key(const struct lmdb_catalog *c, struct base_slice key, int cod
     return base_err_set(err, code, "catalog %s: key %.*s: %s", c->dir, BASE_SLICE_ARG(key), cause);
 }
 
+/* Reports the LMDB error `mdb` for an operation on `key`. */
 static int fail(const struct lmdb_catalog *c, struct base_slice key, int mdb, struct base_err *err)
 {
     return fail_key(c, key, translate_error(mdb), mdb_strerror(mdb), err);
 }
 
+/* Reports the LMDB error or errno `mdb` for the operation `what`, which concerns no particular
+ * key. */
 static int fail_env(const struct lmdb_catalog *c, const char *what, int mdb, struct base_err *err)
 {
     return base_err_set(err, translate_error(mdb), "catalog %s: %s: %s", c->dir, what,
@@ -168,6 +172,7 @@ static int check_entries(const struct lmdb_catalog *c, struct base_err *err)
     return rc == BASE_OK ? check_entry(c, "/lock.mdb", S_IFREG, err) : rc;
 }
 
+/* Reads the whole data file into memory and checks it with cat_file_validate(). */
 static int validate_file(struct lmdb_catalog *c, const char *path, size_t size,
                          struct base_err *err)
 {
@@ -373,6 +378,8 @@ static int lmdb_get(struct cat_catalog *cat, struct base_slice key, struct base_
     return rc;
 }
 
+/* Stores the value behind its checksum, or deletes the key if value.data is NULL. Returns an LMDB
+ * code. */
 static int put_pair(struct lmdb_catalog *c, MDB_txn *txn, const struct cat_pair *pair)
 {
     MDB_val k = {pair->key.len, (void *)(uintptr_t)pair->key.data}, v;
@@ -452,6 +459,7 @@ static int explain_io_error(struct lmdb_catalog *c)
     return errnum;
 }
 
+/* Writes the pairs in one transaction. When the map is full, it grows the map and retries. */
 static int write_pairs(struct lmdb_catalog *c, const struct cat_pair *pairs, size_t n,
                        struct base_err *err)
 {
@@ -599,6 +607,7 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
     return mdb ? fail_env(c, "open", mdb, err) : BASE_OK;
 }
 
+/* A scan callback that stops at the first pair, to test whether the catalog is empty. */
 static int any_pair(void *ctx, struct base_slice key, struct base_slice value)
 {
     (void)ctx, (void)key, (void)value;

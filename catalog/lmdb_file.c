@@ -35,15 +35,18 @@ enum {
 #define MAGIC 0xbeefc0deU
 #define NO_PAGE UINT64_MAX
 
+/* A decoded meta page, with the page number of the main tree's root. */
 struct meta {
     struct cat_file_head head;
     uint64_t root;
 };
 
+/* The state of a traversal of the main tree. */
 struct walk {
     const struct cat_file_visitor *visitor;
     struct base_file *file;
     const char *path;
+    /* The file's size in bytes, and how many more pages may be read before a cycle is assumed. */
     uint64_t size, pages_left;
     struct meta meta;
     struct base_buf last; /* the last key passed to the visitor, or the start key */
@@ -65,6 +68,7 @@ static int read_bytes(struct walk *w, uint64_t offset, void *out, size_t len, si
 
 /* Meta pages. */
 
+/* Decodes the meta page that was read at file offset `at`. Returns false if it is not valid. */
 static bool meta_decode(const uint8_t *page, uint64_t at, struct meta *out)
 {
     const uint8_t *m = page + PAGE_HEADER, *main_db = m + 72;
@@ -143,7 +147,7 @@ static int report_fault(struct walk *w, uint64_t offset, const char *what)
                              : base_err_set(w->err, rc, "%s", text.text);
 }
 
-/* Traversing the tree. */
+/* An entry of a branch or leaf page, which LMDB calls a node. */
 
 struct node {
     struct base_slice key;
@@ -153,6 +157,7 @@ struct node {
     struct base_slice rest; /* rest of the page after the key */
 };
 
+/* Decodes entry `i` of a page. Returns false if it extends beyond the page. */
 static bool get_node(struct base_slice page, uint32_t i, bool leaf, struct node *out)
 {
     uint32_t at = base_get_le16(page.data + PAGE_HEADER + 2 * (size_t)i);
@@ -180,6 +185,8 @@ static void describe_mismatch(struct base_slice key, char *text, size_t size)
                  (const char *)key.data);
 }
 
+/* Verifies a value's checksum and passes the pair to the visitor. `offset` is for the error
+ * message. */
 static int visit_pair(struct walk *w, struct base_slice key, struct base_slice stored,
                       uint64_t offset)
 {
@@ -240,6 +247,7 @@ static int walk_leaf(struct walk *w, struct base_slice page, uint32_t count, uin
 
 static int walk_page(struct walk *w, uint64_t number, unsigned depth);
 
+/* Visits the children of a branch page, skipping those that lie entirely before w->last. */
 static int walk_branch(struct walk *w, struct base_slice page, uint32_t count, uint64_t offset,
                        unsigned depth)
 {
@@ -340,6 +348,7 @@ struct validation {
     struct base_err *err;
 };
 
+/* Reports that page number `page` is corrupt, and returns CORRUPT. */
 static int reject(const struct validation *v, uint64_t page, const char *what)
 {
     return base_err_set(v->err, BASE_E_CORRUPT,
@@ -400,6 +409,8 @@ static int validate_free_pages(struct validation *v, uint64_t number, struct bas
     return BASE_OK;
 }
 
+/* Validates the value of an entry of leaf page `number`: its overflow pages, and then its checksum
+ * or its list of free pages. */
 static int validate_value(struct validation *v, uint64_t number, const struct node *node)
 {
     struct base_slice stored = base_slice(node->rest.data, node->len), value;

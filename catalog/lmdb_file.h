@@ -14,12 +14,15 @@ struct base_file;
 struct base_fs;
 struct cat_catalog;
 
+/* The fields of an LMDB meta page, which describes one commit: the format version, the page size in
+ * bytes, the transaction id, the number of the last page in use and the number of pairs. */
 struct cat_file_head {
     uint32_t version, page_size;
     uint64_t transaction, last_page, entries;
 };
 struct cat_file_visitor {
-    int (*head)(void *ctx, const struct cat_file_head *head); /* may be NULL */
+    /* Called once, before the pairs, with the newest meta page. May be NULL. */
+    int (*head)(void *ctx, const struct cat_file_head *head);
     /* Called for each pair in key order. A result other than BASE_OK ends the traversal. The key
      * and value are valid until it returns. */
     int (*pair)(void *ctx, struct base_slice key, struct base_slice value);
@@ -27,7 +30,7 @@ struct cat_file_visitor {
     int (*fault)(void *ctx, const struct base_err *fault);
     void *ctx;
 };
-/* Returns true if `head`, the first 24 bytes of a file, identifies an LMDB data file. */
+/* Returns true if the first 24 bytes of a file identify it as an LMDB data file. */
 bool cat_file_is_data(struct base_slice head);
 /* Visits all pairs from the key `from` on. While a node is writing, the pairs may come from
  * different commits, but each is intact. Returns CORRUPT if corruption prevents finding any
@@ -35,7 +38,7 @@ bool cat_file_is_data(struct base_slice head);
 BASE_MUST int cat_file_visit(struct base_fs *fs, const char *path, struct base_slice from,
                              const struct cat_file_visitor *visitor, struct base_err *err);
 
-/* Reads the head of the newest commit from an open data file. `path` is for messages. Returns
+/* Reads the meta page of the newest commit from an open data file. `path` is for messages. Returns
  * CORRUPT if neither meta page is valid. */
 BASE_MUST int cat_file_read_head(struct base_file *file, const char *path,
                                  struct cat_file_head *out, struct base_err *err);
@@ -45,7 +48,7 @@ bool cat_file_has_changed(struct base_file *file, const struct cat_file_head *he
 
 /* Checks that LMDB can safely read and write a data file with these contents: both meta pages,
  * every page that the newest commit reaches, its free list, and the checksum of every value. `path`
- * is for messages. Returns CORRUPT with the offset of the first fault, or NOMEM. */
+ * is for messages. Returns CORRUPT with the offset of the first corruption, or NOMEM. */
 BASE_MUST int cat_file_validate(struct base_slice file, const char *path, struct base_err *err);
 
 /* Creates a read-only catalog backed by the data file at `path`. The file is not opened until it is

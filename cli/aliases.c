@@ -9,8 +9,9 @@
  * port. */
 #define JMX_PORT "7199"
 
-/* nodetool's global options. JMX credentials are ignored because the token or --secret-file
- * authorizes changes. --print-port is ignored because addresses always include their port. */
+/* What each of nodetool's global options does here. JMX credentials are ignored because the node's
+ * authentication token or --secret-file authorizes changes. --print-port is ignored because
+ * addresses always include their port. */
 enum meaning { HOST, PORT, IGNORED_WITH_VALUE, IGNORED };
 static const struct {
     const char *name;

@@ -24,6 +24,7 @@ const char *cli_subcommand_name(const struct cli_command *command, const char *p
 
 /* Prints the usage, description, subcommands, flags and examples of `command` on stdout. */
 void cli_print_help(const struct cli_command *command);
+/* These implement `ringlet help`, `ringlet version`, `ringlet config` and `ringlet node`. */
 int cli_help(const struct cli_options *options, const struct cli_command *command, int argc,
              char **argv);
 int cli_version(const struct cli_options *options, const struct cli_command *command, int argc,
@@ -57,6 +58,7 @@ BASE_MUST int cli_nodetool_show(const struct cli_options *options, const char *n
 int cli_any_cluster(const struct cli_options *options, const struct cli_command *command, int argc,
                     char **argv);
 
+/* These implement `ringlet inspect` and `ringlet sstable`. */
 int cli_inspect(const struct cli_options *options, const struct cli_command *command, int argc,
                 char **argv);
 int cli_sstable(const struct cli_options *options, const struct cli_command *command, int argc,

@@ -19,7 +19,8 @@ enum { WINDOW_S = 60, LINES_MAX = 10, KINDS = 64 };
 /* Rate limit state for messages that differ only in their digits. */
 struct kind {
     uint64_t hash; /* 0 if the slot is free */
-    time_t since;
+    time_t since;  /* start of the window, in monotonic seconds */
+    /* The messages in this window: all of them, and those that were suppressed. */
     unsigned lines, held;
     enum base_log_level level;
     char text[120]; /* start of the last suppressed message */
@@ -43,6 +44,7 @@ static bool is_journal(void)
            fstat(STDERR_FILENO, &st) == 0 && st.st_dev == device && st.st_ino == inode;
 }
 
+/* Writes one message to stderr in the selected format. */
 static void put_line(enum base_log_level level, const char *text)
 {
     struct base_buf line;
@@ -80,6 +82,7 @@ static void flush_suppressed(struct kind *k)
     k->hash = 0;
 }
 
+/* Returns a nonzero hash of a message without its digits. */
 static uint64_t hash_of(const char *text)
 {
     char kept[1001];

@@ -56,6 +56,7 @@ static bool find_command(const struct cli_options *options, const char *name,
                                                           : cli_find_command(NULL, name, out);
 }
 
+/* Reports an unknown command, suggests the most similar name, and returns CLI_USAGE. */
 static int no_command(const char *name)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
@@ -98,6 +99,7 @@ static int run_command(struct cli_options *options, int argc, char **argv)
     return command->run(options, command, argc, argv);
 }
 
+/* Parses the global options, runs the command that follows them, and returns the exit code. */
 static int run_arguments(struct cli_options *options, int argc, char **argv)
 {
     static const struct option long_options[] = {

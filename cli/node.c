@@ -12,6 +12,7 @@
 
 enum { OPTIONS_MAX = 128 };
 
+/* The options from the command line. `names` is the storage for their names. */
 struct arguments {
     struct node_option options[OPTIONS_MAX];
     char names[OPTIONS_MAX][64];
@@ -111,6 +112,8 @@ struct config_printer {
     bool as_json;
 };
 
+/* Prints one option with its value, source, default and description, or adds it to the JSON
+ * output. */
 static int print_option(void *ctx, const struct node_option_info *option)
 {
     struct config_printer *t = ctx;

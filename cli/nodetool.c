@@ -24,9 +24,9 @@ struct call {
     struct net_http_call http;
     struct net_loop *loop;
     struct net_timer tick;
-    const char *name;
+    const char *name; /* the command, for the progress line */
     unsigned seconds;
-    bool shown;
+    bool shown; /* a progress line is on the terminal and must be erased */
 };
 
 static void on_done(struct net_http_call *http)
@@ -76,6 +76,7 @@ static int make_url(const struct cli_options *options, const char *name, int arg
     return rc == BASE_OK ? base_buf_put_u8(url, 0) : rc;
 }
 
+/* Rejects global options that follow the command, and any argument to a command that takes none. */
 static int check_arguments(const struct cli_command *command, int argc, char **argv)
 {
     static const char *const global_options[] = {"--ssl", "--cacert", "--cert", "--key",
@@ -106,6 +107,7 @@ static const char *suggest_remedy(const struct net_http_call *http)
                   : " (is this the node's HTTP port? If the node uses TLS, use --cacert FILE)";
 }
 
+/* Performs the request on a new event loop and waits for the response. */
 static int call_node(struct call *call, struct base_err *err)
 {
     struct net_http_client *client = NULL;
@@ -159,7 +161,7 @@ int cli_nodetool_show(const struct cli_options *options, const char *name, struc
     return rc;
 }
 
-/* Reads a cluster secret, or a data directory's token, which has the same format. */
+/* Reads a cluster secret, or a data directory's authentication token, which has the same format. */
 static int read_secret(const char *path, char text[NET_SECRET_LEN_MAX + 1], struct base_err *err)
 {
     struct net_secrets secrets;
@@ -217,7 +219,8 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
     if (access(store, F_OK) != 0) /* node_open would create it */
         return base_err_errno(err, "open data directory", store);
     int rc = node_open(&config, &node, err);
-    /* Salvaging the log fences every table, so only a scrub of all tables may do it. */
+    /* Salvaging a corrupt commit log fences every table, that is, marks it as possibly missing
+     * data. Only a scrub of all tables may therefore do it. */
     if (rc == BASE_E_CORRUPT && strcmp(name, "scrub") == 0 && argc == 0) {
         config.options = &salvage;
         config.option_count = 1;

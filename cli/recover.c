@@ -1,7 +1,8 @@
-/* `ringlet cluster recover`, the interactive client of quorum recovery. It shows what continuing
- * with only the surviving nodes would lose, asks for confirmation, and then requests the recovery.
- * The request names the lost nodes that were shown, so it has no effect if another node has stopped
- * responding in the meantime. */
+/* `ringlet cluster recover`, the interactive client of quorum recovery, which forcibly reconfigures
+ * the metadata log after most of its voters are lost. It shows what continuing with only the
+ * surviving nodes would lose, asks for confirmation, and then requests the recovery. The request
+ * names the lost nodes that were shown, so it has no effect if another node has stopped responding
+ * in the meantime. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -43,6 +44,8 @@ static int collect_lost_nodes(struct base_slice json, char *arguments[NAMED_MAX 
     return count;
 }
 
+/* Prints what recovery would lose and asks for confirmation. Fills `arguments` and *count for the
+ * actual request. Returns INVALID unless the user confirms. */
 static int preview_and_confirm(const struct cli_options *options, char *arguments[NAMED_MAX + 1],
                                char (*ids)[UUID_LEN + 1], int *count, struct base_err *err)
 {

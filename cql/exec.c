@@ -1,6 +1,6 @@
 /* Statement dispatch for cql/exec.h. Passes each kind of statement to cql/select, cql/modify or
- * cql/transaction. The other statements go to the admin port, which uses cql/ddl for schema
- * changes. */
+ * cql/transaction. The other statements go to the admin port, a callback supplied by the node,
+ * which uses cql/ddl for schema changes. */
 #include "cql/exec.h"
 
 #include "base/arena.h"
@@ -125,6 +125,8 @@ static void admin_ready(struct cql_admin *admin)
     cqli_exec_finish(exec);
 }
 
+/* Passes the statement to the admin port. Returns PENDING if admin_ready() will finish the
+ * execution later. */
 static enum cql_progress admin_start(struct cql_exec *exec)
 {
     struct cql_admin *admin = base_arena_zalloc(exec->arena, sizeof *admin);

@@ -1,5 +1,6 @@
 /* Preparation and execution of CQL statements. A statement is prepared against a schema snapshot
- * and executed through ports.
+ * and executed through ports, which are injected interfaces for reads, writes and administrative
+ * statements.
  *
  * cql_prepare() turns a syntax tree into an immutable struct cql_prepared, which lives in the
  * caller's arena. The snapshot must outlive it. Any number of executions may use it concurrently.

@@ -39,6 +39,7 @@ bool driver_is_flagged(void *flag)
 
 enum { WAIT_MAX = 4 };
 
+/* Waits until one of `fds` is ready. Fails with TIMEOUT at `until_ms`, or with INTERRUPTED. */
 static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_t count,
                     int64_t until_ms, struct base_err *err)
 {
@@ -110,6 +111,7 @@ static int connect_one(struct driver_connection *c, const struct addrinfo *addre
     return BASE_OK;
 }
 
+/* Tries each address of the host in turn until one accepts the connection. */
 static int connect_any(struct driver_connection *c, int64_t until_ms, struct base_err *err)
 {
     char port[8];
@@ -158,6 +160,7 @@ int driver_write(struct driver_connection *c, struct base_err *err)
     return BASE_OK;
 }
 
+/* Makes space in c->received and performs one read. Returns BUSY if no data is available. */
 static int read_once(struct driver_connection *c, struct base_err *err)
 {
     size_t left = c->received.len - c->read_at;
@@ -331,6 +334,8 @@ int driver_take(struct driver_connection *c, struct base_arena *arena, struct cq
     return take_reply(c, arena, message, false, reply, err);
 }
 
+/* Sends the request being built and decodes its response. `rc` is the result of encoding its
+ * body. */
 static int call(struct driver_connection *c, struct base_arena *arena, int rc,
                 struct driver_reply *reply, struct base_err *err)
 {
@@ -543,6 +548,7 @@ static int request_options(struct driver_connection *c, struct base_arena *arena
     return BASE_OK;
 }
 
+/* Authenticates with SASL PLAIN. */
 static int log_in(struct driver_connection *c, struct base_arena *arena, struct base_err *err)
 {
     struct cql_message message;
@@ -576,6 +582,8 @@ static int log_in(struct driver_connection *c, struct base_arena *arena, struct 
     return message.opcode == CQL_OPCODE_AUTH_SUCCESS ? BASE_OK : unexpected(c, &message, err);
 }
 
+/* Sends STARTUP, switches to the negotiated framing and compression, and authenticates if the node
+ * requires it. */
 static int start_up(struct driver_connection *c, struct base_arena *arena, bool lz4,
                     struct base_err *err)
 {
@@ -618,6 +626,8 @@ static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_
                              : base_err_wrap(err, rc, "%s:%u", c->config.host, c->config.port);
 }
 
+/* Connects and performs the handshake with one protocol version. Returns VERSION if the node
+ * rejects it. */
 static int try_version(struct driver_connection *c, uint8_t version, struct base_err *err)
 {
     struct base_arena arena;

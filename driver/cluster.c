@@ -220,6 +220,7 @@ static const struct driver_replication *replication_of(const struct driver_metad
     return NULL;
 }
 
+/* Returns a live, untried replica in the local data center, or DRIVER_NO_HOST. */
 static size_t next_replica(const struct driver_cluster *cluster, const struct driver_route *route)
 {
     const struct driver_metadata *metadata = cluster->metadata;
@@ -269,6 +270,8 @@ static bool is_remote_choice(const struct driver_cluster *cluster, size_t at)
     return before < cluster->remote_max;
 }
 
+/* Returns a live, untried host in the local data center if `near` is set and otherwise in a remote
+ * one, or DRIVER_NO_HOST. */
 static size_t next_round_robin(const struct driver_cluster *cluster,
                                const struct driver_route *route, bool near)
 {

@@ -3,8 +3,8 @@
  *
  * A request goes first to the replicas of its partition in the local data center, round-robin, and
  * then to the other nodes there. It goes to remote data centers only if that is enabled, and never
- * at a LOCAL consistency level. Unresponsive nodes are skipped until a probe succeeds
- * (driver/probes.h), so they do not delay requests. */
+ * at a LOCAL consistency level. Unresponsive nodes are skipped until a probe, a test connection
+ * made by the caller (driver/probes.h), succeeds, so they do not delay requests. */
 #ifndef DRIVER_CLUSTER_H
 #define DRIVER_CLUSTER_H
 
@@ -13,8 +13,9 @@
 
 enum {
     DRIVER_HOSTS_MAX = DRIVER_RING_NODES_MAX + 256,
-    DRIVER_TRIES_MAX = 8, /* maximum nodes tried per request */
-    DRIVER_RETRY_MIN_MS = 1000,
+    DRIVER_TRIES_MAX = 8,       /* maximum nodes tried per request */
+    DRIVER_RETRY_MIN_MS = 1000, /* first delay before a down host is probed again */
+    /* limit of that delay, which doubles with each failure */
     DRIVER_RETRY_MAX_MS = 60000
 };
 #define DRIVER_NO_HOST SIZE_MAX
@@ -43,7 +44,7 @@ struct driver_host { /* its index is stable for the cluster's lifetime */
     bool is_member;       /* in the ring, according to the latest metadata */
     bool is_near;         /* in the local data center; unknown for a non-member */
     bool is_up;           /* has responded and is not suspected to be down */
-    bool is_probed;       /* the caller is probing it */
+    bool is_probed;       /* a probe of this host is in flight */
     unsigned misses;      /* consecutive failures */
     uint64_t next_ms;     /* time of the next probe */
     uint16_t dc;          /* its dc_number in the ring */
@@ -57,7 +58,7 @@ struct driver_cluster {
     size_t host_count, host_cap;
     struct driver_metadata *metadata; /* NULL until first loaded */
     uint16_t *host_of;                /* host index for each of metadata->ring.nodes */
-    uint32_t round_robin;
+    uint32_t round_robin; /* advanced for each new request to rotate among equally good hosts */
 };
 
 void driver_cluster_init(struct driver_cluster *cluster);
@@ -90,9 +91,10 @@ size_t driver_cluster_next(struct driver_cluster *cluster, struct driver_route *
  * fallback when no host is up. */
 size_t driver_cluster_down(const struct driver_cluster *cluster, const struct driver_route *route,
                            uint16_t *out, size_t max);
-/* Returns a hash of the set of those replicas of `token` that are not known to be up. With
- * NetworkTopologyStrategy, only the nearest data center counts. Returns 0 if the set is empty, or
- * if the ring or the keyspace is unknown. */
+/* Returns a hash of the set of those replicas of `token` that are not known to be up. Partitions
+ * that lack the same replicas get the same hash, so the caller can cache one availability check for
+ * all of them. With NetworkTopologyStrategy, only replicas in the local data center count. Returns
+ * 0 if the set is empty, or if the ring or the keyspace is unknown. */
 uint64_t driver_cluster_hash_down_replicas(const struct driver_cluster *cluster,
                                            struct base_slice keyspace, int64_t token);
 bool driver_cluster_is_tried(const struct driver_route *route, size_t host);
@@ -108,8 +110,8 @@ void driver_host_mark_down(struct driver_host *host, uint64_t now_ms);
 /* Records a failed probe or connection attempt, and schedules the next probe with exponential
  * backoff. */
 void driver_host_missed(struct driver_host *host, uint64_t now_ms);
-/* Returns the next host that is due for a probe and sets its is_probed, or returns
- * DRIVER_NO_HOST. */
+/* Returns the next down host that is due for a probe and sets its `is_probed`, or returns
+ * DRIVER_NO_HOST. The caller then starts the probe. */
 size_t driver_cluster_due(struct driver_cluster *cluster, uint64_t now_ms);
 /* Returns the index of the host with this address, or DRIVER_NO_HOST. */
 size_t driver_cluster_find(const struct driver_cluster *cluster, const char *name, uint16_t port);

@@ -81,6 +81,7 @@ struct driver_connection *driver_control_end(struct driver_control *control)
 
 /* Responses. */
 
+/* Builds the metadata from the three completed responses and hands it to the caller in `news`. */
 static int take_cluster(struct driver_control *control, struct driver_news *news,
                         struct base_err *err)
 {
@@ -97,6 +98,8 @@ static int take_cluster(struct driver_control *control, struct driver_news *news
     return BASE_OK;
 }
 
+/* Saves the schema version in `reply`, and reports a schema change if it differs from the last
+ * one. */
 static int take_version(struct driver_control *control, const struct driver_reply *reply,
                         struct driver_news *news)
 {
@@ -148,6 +151,8 @@ static int handle_response(struct driver_control *control, struct cql_message *m
                : rc;
 }
 
+/* Reports a schema or status event in `news`. Schedules a metadata refresh, unless the event is a
+ * schema change below the keyspace level. */
 static int take_event(struct driver_control *control, const struct cql_message *message,
                       uint64_t now_ms, struct driver_news *news, struct base_err *err)
 {

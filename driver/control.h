@@ -9,6 +9,7 @@
 
 enum {
     DRIVER_CONTROL_QUIET_MS = 30000, /* heartbeat interval, as in the Cassandra drivers */
+    /* timeout of a control request */
     DRIVER_CONTROL_RESPONSE_MS = 5000
 };
 
@@ -18,11 +19,11 @@ struct driver_control {
     unsigned awaited;              /* bit mask of the outstanding requests */
     uint64_t requested_ms;         /* time of the last request */
     uint64_t again_ms;             /* time of the next metadata refresh; 0 if none is scheduled */
-    bool has_events;
-    uint8_t schema_version[16];
+    bool has_events;               /* the node accepted REGISTER and will push events */
+    uint8_t schema_version[16];    /* the last version seen, to detect schema changes */
     struct driver_metadata *metadata; /* being assembled from the replies below */
     struct driver_reply local, peers, keyspaces;
-    bool has_peers_v2;
+    bool has_peers_v2; /* `peers` comes from system.peers_v2 */
 };
 
 enum driver_news_kind {
@@ -30,7 +31,7 @@ enum driver_news_kind {
     DRIVER_NEWS_CLUSTER, /* new metadata, which the caller now owns */
     DRIVER_NEWS_SCHEMA,  /* the schema changed */
     DRIVER_NEWS_UP,      /* the node at name:port is up */
-    DRIVER_NEWS_DOWN,
+    DRIVER_NEWS_DOWN,    /* the node at name:port is down */
     /* The node timed out or sent an invalid response. *err has the cause; call
      * driver_control_end(). */
     DRIVER_NEWS_LOST

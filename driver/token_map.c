@@ -186,6 +186,8 @@ static bool has_rack(const struct driver_ring *ring, const struct replica_list *
     return false;
 }
 
+/* Adds distinct nodes, going clockwise from token index `from`, until the list has `factor`
+ * nodes. */
 static void walk_all(const struct driver_ring *ring, size_t from, size_t factor,
                      struct replica_list *list)
 {
@@ -197,6 +199,8 @@ static void walk_all(const struct driver_ring *ring, size_t from, size_t factor,
     }
 }
 
+/* Adds up to `factor` nodes of data center `dc`, going clockwise from token index `from` and
+ * following rule 3 above. */
 static void walk_dc(const struct driver_ring *ring, size_t from, uint16_t dc, size_t factor,
                     struct replica_list *list)
 {

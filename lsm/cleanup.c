@@ -1,6 +1,7 @@
 /* Cleanup, as in `nodetool cleanup`: removes rows outside the token ranges that this node owns.
  * Compaction drops such rows, and a major compaction is requested when a table has any. This file
- * also discards token ranges and sets SSTables aside.
+ * also discards token ranges, and quarantines SSTables ("sets them aside") by hard-linking them
+ * into LSM_SET_ASIDE_DIR.
  *
  * Invariant: a node calls lsm_table_own before it accepts rows for a newly acquired range. The
  * owned ranges that a compaction reads after choosing its inputs therefore cover all owned rows in
@@ -77,12 +78,14 @@ static int probe_token_range(struct lsm_table *table, int64_t after, int64_t upt
         rc = source->ops->partition(source, &partition, err);
         source->ops->close(source);
     }
-    /* A corrupt file may hold rows until it is salvaged. Its fence does not count after that: the
-     * node may be unable to heal it before the rows are discarded. */
+    /* A corrupt file may hold rows until it is salvaged (replaced by a copy of its readable
+     * blocks). After that, the range that was lost does not count as data, because the node may be
+     * unable to fetch it from other replicas before the rows are discarded. */
     *found = rc == BASE_E_CORRUPT || rc == BASE_E_BUSY || (rc == BASE_OK && partition.pkey.len > 0);
     return *found ? BASE_OK : rc;
 }
 
+/* Sets *found to whether the table has data in a gap between its owned token ranges. */
 static int find_unowned_rows(struct lsm_table *table, bool *found, struct base_err *err)
 {
     struct lsmi_owned *owned = lsmi_owned_acquire(table);
@@ -151,6 +154,7 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 /* A repair can move an SSTable into a group that the major compaction has already passed. */
 #define DISCARD_ATTEMPTS_MAX 4
 
+/* Sets *found to whether the table has data in any of these token ranges. */
 static int find_rows(struct lsm_table *table, const struct lsm_tokens *tokens, size_t count,
                      bool *found, struct base_err *err)
 {
@@ -202,13 +206,15 @@ int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens, 
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "discard rows");
 }
 
-/* Setting files aside. */
+/* Quarantining files. */
 
 static void get_set_aside_dir(const struct lsm_store *store, char path[LSMI_PATH_MAX])
 {
     snprintf(path, LSMI_PATH_MAX, "%s/" LSM_SET_ASIDE_DIR, store->dir);
 }
 
+/* Hard-links the SSTable's file into `dir`. A missing file is not an error if the SSTable is known
+ * to be corrupt. */
 static int link_sstable(struct lsm_store *store, const struct lsm_sstable *sst, const char *dir,
                         struct base_err *err)
 {
@@ -223,6 +229,7 @@ static int link_sstable(struct lsm_store *store, const struct lsm_sstable *sst, 
     return BASE_OK;
 }
 
+/* Durably links the SSTables into the table's directory under LSM_SET_ASIDE_DIR. */
 static int link_sstables(struct lsm_table *table, struct lsm_sstable *const *sstables, size_t count,
                          struct base_err *err)
 {
@@ -259,7 +266,7 @@ int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens
 
 int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err)
 {
-    if (!sst->file) /* a stand-in for a missing file */
+    if (!sst->file) /* a placeholder for a missing file */
         return BASE_OK;
     int rc = link_sstables(table, &sst, 1, err);
     if (rc == BASE_OK)

@@ -1,12 +1,14 @@
 /* Compaction scheduling: decides when to compact, throttles the work and commits the result. The
- * table's strategy chooses the inputs, and lsm/compaction/compaction.c merges them in steps.
+ * table's strategy chooses the inputs, and lsm/compaction/compaction.c merges them in steps. Only
+ * SSTables of the same group (unrepaired, pending or repaired) are merged.
  *
  * A table runs one compaction at a time, and a version pins its inputs. For each partition,
- * overlap_ts checks the rest of the table's current data, so that a tombstone is purged only if no
- * older data can exist elsewhere.
+ * overlap_ts() checks the rest of the table's current data, so that a tombstone is purged only if
+ * no older data can exist elsewhere.
  *
- * A corrupt SSTable is never merged with others. It is salvaged by a compaction of its own, which
- * takes precedence, and whose edit also records the fences of what was lost (lsm/fence.h).
+ * A corrupt SSTable is never merged with others. It is salvaged: a compaction of its own, which
+ * takes precedence, copies its readable blocks. The edit of that compaction also records the key
+ * ranges that were lost, which are called fences (lsm/fence.h).
  *
  * Crash safety: one manifest edit adds the output and removes the inputs. A crash before it leaves
  * the output unreferenced, and a crash after it leaves the inputs unreferenced. A failed commit may
@@ -115,7 +117,8 @@ static struct lsm_sstable *find_salvage(const struct lsmi_version *view)
     return NULL;
 }
 
-/* Records a loss, or abandons the salvage with INTERRUPTED if it may not lose anything. */
+/* Fences the keys of an unreadable block. Abandons the salvage with INTERRUPTED unless
+ * lsm_fences_salvage has permitted the loss of data. */
 static int record_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
                        struct base_err *err)
 {
@@ -131,6 +134,7 @@ static int record_loss(void *ctx, const struct base_key_range *keys, const struc
     return BASE_OK;
 }
 
+/* Makes the corrupt `sst` the only input, to be read by a walk that skips unreadable blocks. */
 static int open_salvage(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
@@ -265,6 +269,7 @@ static int pick_major(struct lsm_table *table)
     return BASE_OK;
 }
 
+/* Reports the major compaction as complete to those that wait for it. */
 static void finish_major(struct lsm_table *table)
 {
     struct lsmi_compact *c = &table->compact;
@@ -295,6 +300,7 @@ static int pick(struct lsm_table *table, struct base_err *err)
     return rc == BASE_OK ? rc : base_err_set(err, rc, "compaction: out of memory");
 }
 
+/* Opens the merge of the chosen inputs, and the index build for its output. */
 static int compaction_open(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
@@ -322,7 +328,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
         c->size_in += info->file_size;
-        config.out.partition_count_hint += /* a stand-in has no count */
+        config.out.partition_count_hint += /* the placeholder for an unreadable file has no count */
             info->partition_count ? info->partition_count : info->file_size / 32;
         if (info->commitlog_from < config.out.commitlog_from)
             config.out.commitlog_from = info->commitlog_from;
@@ -347,6 +353,8 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     return lsmi_compaction_open(&config, &c->compaction, err);
 }
 
+/* Runs the LSMI_PICK phase: saves changed fences, chooses the inputs and opens the compaction.
+ * Leaves the phase unchanged if there is nothing to compact. */
 static int compact_pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_compact *c = &table->compact;
@@ -379,6 +387,7 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
 
 /* Merging. */
 
+/* Returns whether all inputs are still part of the table. */
 static bool has_live_inputs(struct lsm_table *table)
 {
     struct lsmi_compact *c = &table->compact;
@@ -390,6 +399,7 @@ static bool has_live_inputs(struct lsm_table *table)
     return found == c->input_count;
 }
 
+/* Runs one step of the merge, and opens the output after the last one. */
 static int compact_copy(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
@@ -422,6 +432,8 @@ static int compact_copy(struct lsm_table *table, struct base_err *err)
 
 /* Committing. */
 
+/* Returns a copy of the version with the output in place of the inputs, or NULL if memory runs
+ * out. */
 static struct lsmi_version *view_after(const struct lsmi_version *view,
                                        const struct lsmi_compact *c)
 {
@@ -440,6 +452,8 @@ static struct lsmi_version *view_after(const struct lsmi_version *view,
     return next;
 }
 
+/* Builds the manifest edit that replaces the inputs by the output. Sets *added as
+ * lsmi_repaired_merge does. */
 static int edit_make(struct lsm_table *table, const struct lsmi_fences *salvaged,
                      struct base_buf *edit, uint64_t *added)
 {
@@ -496,6 +510,8 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
     return next ? BASE_OK : base_err_no_memory(err, "compaction");
 }
 
+/* Runs the LSMI_COMMIT phase. The output is discarded if the table was truncated or dropped
+ * meanwhile. */
 static int compact_commit(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;

@@ -13,7 +13,7 @@ enum { EXPORTS_MAX = 256 };
 struct lsmi_export {
     struct lsmi_export *next;
     atomic_int refs; /* one for the store and one for each running call */
-    uint64_t number;
+    uint64_t number; /* identifies the export in calls */
     struct lsm_tokens *tokens;
     size_t token_count, file_count;
     struct lsm_sstable *files[];
@@ -73,7 +73,8 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
     if (rc == BASE_OK)
         rc = lsm_flush(store, table, wait, err);
     struct lsmi_export *export = rc == BASE_OK ? export_new(table, tokens, count, out) : NULL;
-    /* A salvage may have replaced a file meanwhile. */
+    /* A corrupt file may have been replaced meanwhile by a copy that lacks some data. The lost
+     * range is then recorded as a fence (lsm/fence.h), so check again. */
     if (export && (rc = lsmi_fences_check(table, tokens, count, err)) != BASE_OK) {
         release(export);
         *out = (struct lsm_export_info){0};
@@ -101,6 +102,7 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
                         "too many open exports (limit %d); wait for one to finish", EXPORTS_MAX);
 }
 
+/* Returns a reference to the open export with this number, or NULL. */
 static struct lsmi_export *acquire(struct lsm_store *store, uint64_t number)
 {
     pthread_mutex_lock(&store->transfers_lock);
@@ -113,8 +115,8 @@ static struct lsmi_export *acquire(struct lsm_store *store, uint64_t number)
     return export;
 }
 
-/* Decodes a cursor: file varint, span varint, offset varint, then the first key of the next block.
- * An empty cursor leaves the outputs unchanged. */
+/* Decodes a cursor: the indexes of the file and of the token range and the file offset as varints,
+ * then the first key of the next block. An empty cursor leaves the outputs unchanged. */
 static bool decode_cursor(const struct lsmi_export *export, struct base_slice bytes, uint64_t *file,
                           struct lsmi_run_position *place)
 {

@@ -1,4 +1,7 @@
-/* Fences (lsm/fence.h): raising, listing, saving and clearing them.
+/* Fences (lsm/fence.h): adding, listing, saving and clearing them. A fence is a key range of a
+ * table in which data may have been lost, and in which reads fail. It is pending while the corrupt
+ * SSTable is still part of the table. It is salvaged once that file has been replaced by a copy of
+ * its readable blocks.
  *
  * Invariants:
  *  1. Data leaves a table unread only through a salvage, whose manifest edit records the fences. A
@@ -102,7 +105,8 @@ int lsmi_fences_unite(struct lsm_table *table, const struct lsmi_fences *lost,
 
 /* A table's fences. */
 
-/* Announces a change. Under table->lock. */
+/* Updates table->is_fenced and the store's counters after a change, and calls the watcher. Under
+ * table->lock. */
 static void publish_fences(struct lsm_table *table)
 {
     struct lsm_store *store = table->store;
@@ -199,6 +203,7 @@ enum lsmi_health lsmi_sstable_health(const struct lsm_sstable *sst)
     return (enum lsmi_health)atomic_load(&sst->health);
 }
 
+/* Returns whether a fence of the same SSTable already covers all tokens of `fence`. */
 static bool is_covered(const struct lsmi_fences *fences, const struct lsm_fence *fence)
 {
     for (size_t i = 0; i < fences->count; i++) {
@@ -245,7 +250,8 @@ int lsmi_fence_sstable(struct lsm_table *table, struct lsm_sstable *sst, int64_t
     return rc;
 }
 
-/* Receives lsmi_sst_report. Without memory for the fence, the next read reports the block again. */
+/* Handles a corruption report from lsmi_sst_report: fences the tokens and adds the fence's message
+ * to `err`. If there is no memory for the fence, the next read reports the block again. */
 static void handle_report(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
                           struct base_err *err)
 {
@@ -272,11 +278,13 @@ void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst)
 
 /* The manifest. */
 
+/* An SSTable that is checked for unreadable blocks while its table is being opened. */
 struct probe {
     struct lsm_table *table;
     struct lsm_sstable *sst;
 };
 
+/* Marks the probed SSTable as suspect and fences the tokens [first, last], if there are any. */
 static int fence_probed(struct probe *probe, int64_t first, int64_t last,
                         const struct base_err *cause, struct base_err *err)
 {
@@ -284,6 +292,7 @@ static int fence_probed(struct probe *probe, int64_t first, int64_t last,
     return rc == BASE_OK ? rc : base_err_no_memory(err, "fence");
 }
 
+/* Fences the tokens of an unreadable block that the walk has skipped. */
 static int fence_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
                       struct base_err *err)
 {
@@ -344,7 +353,8 @@ int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged
     pthread_mutex_lock(&table->lock);
     for (size_t i = 0; i < table->pending.count && rc == BASE_OK; i++) {
         const struct lsm_fence *fence = &table->pending.items[i];
-        /* A stand-in, which has no blocks, is found again when the table is opened. */
+        /* The placeholder for an unreadable file has no blocks. Its fence is not recorded, because
+         * the fault is found again when the table is opened. */
         if (find_sstable(table->view, fence->sstable_id)->info.block_count)
             rc = lsmi_edit_fence(edit, fence);
     }

@@ -42,6 +42,7 @@ struct lsm_fence {
     /* The corrupt SSTable while the fence is pending, or 0 once it is salvaged. Salvaged fences of
      * a table have disjoint keys, but may share a token; pending fences may overlap any others. */
     uint64_t sstable_id;
+    /* The fenced keys, which may cover only part of the tokens `first` and `last`. */
     struct base_key_range keys;
 };
 

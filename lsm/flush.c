@@ -212,6 +212,7 @@ static void flush_reset(struct lsm_table *table)
     f->job.phase = LSMI_PICK;
 }
 
+/* Opens the writer of the new SSTable, and its index build if the table has indexes. */
 static int writer_open(struct lsm_table *table, uint64_t partitions, struct base_err *err)
 {
     struct lsm_store *store = table->store;
@@ -314,6 +315,8 @@ static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
     return BASE_OK;
 }
 
+/* Completes and opens the new SSTable, or removes it if it is empty, and moves on to
+ * LSMI_COMMIT. */
 static int flush_finish(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
@@ -362,6 +365,8 @@ static struct lsmi_version *view_after(const struct lsmi_version *view, const st
     return next;
 }
 
+/* Builds the manifest edit that adds the SSTable, advances the table's replay position, and records
+ * that the commit log is needed from position `low` on. */
 static int edit_make(struct lsm_table *table, uint64_t low, struct base_buf *edit)
 {
     const struct lsmi_flush *f = &table->flush;
@@ -388,6 +393,7 @@ static void flush_swap(struct lsm_table *table, struct lsmi_version *next)
     atomic_fetch_sub(&store->flushing_bytes, size);
 }
 
+/* Returns whether `mt` is still part of the table, that is, not truncated or dropped. */
 static bool is_memtable_live(struct lsm_table *table, const struct lsmi_memtable *mt)
 {
     pthread_mutex_lock(&table->lock);
@@ -398,6 +404,7 @@ static bool is_memtable_live(struct lsm_table *table, const struct lsmi_memtable
     return there;
 }
 
+/* Syncs the log, commits the manifest edit, installs the new version and releases the log space. */
 static int commit(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;

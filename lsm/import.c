@@ -18,9 +18,11 @@ struct lsmi_import {
     size_t token_count;
     struct lsmi_sst_writer *writer; /* NULL between files */
     uint64_t id, file;              /* the current file's local id and its number at the sender */
-    struct lsmi_runs_in in;
-    bool failed, named; /* named: the manifest may reference the files */
-    struct lsm_sstable **sstables;
+    struct lsmi_runs_in in;         /* validates the blocks of the current file */
+    /* `failed`: an error occurred, so the import can only be closed. `named`: the manifest may
+     * reference the files, so they must not be removed. */
+    bool failed, named;
+    struct lsm_sstable **sstables; /* the finished files */
     size_t count, cap;
 };
 
@@ -91,6 +93,7 @@ static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
 
 /* Files. */
 
+/* Starts a local SSTable for the sender's file number `file`. */
 static int begin_file(struct lsmi_import *import, uint64_t file, struct base_err *err)
 {
     struct lsm_table *table = import->table;
@@ -132,6 +135,8 @@ static int end_file(struct lsmi_import *import, struct base_err *err)
     return rc;
 }
 
+/* Writes the runs of blocks in `piece`, starting a new SSTable whenever the sender's file
+ * changes. */
 static int import_piece(struct lsmi_import *import, struct base_slice piece, struct base_err *err)
 {
     struct base_reader in = base_reader(piece);

@@ -27,7 +27,7 @@ static bool needs_index_build(struct lsm_sstable *sst, const struct base_indexer
     return false;
 }
 
-/* Returns the largest sound SSTable that lacks an index, or NULL. Taking the largest first quickly
+/* Returns the largest intact SSTable that lacks an index, or NULL. Taking the largest first quickly
  * covers half of the table, at which point reads start to use the index (read_by_index.c). */
 static struct lsm_sstable *find_missing(const struct lsmi_version *view,
                                         const struct base_indexer *indexer)
@@ -71,6 +71,7 @@ static void job_reset(struct lsm_table *table)
     pthread_mutex_unlock(&table->lock);
 }
 
+/* Chooses an SSTable that lacks an index, if there is one, and opens its scan and the build. */
 static int pick(struct lsm_table *table, struct base_err *err)
 {
     struct lsm_store *store = table->store;
@@ -116,6 +117,7 @@ static int pick(struct lsm_table *table, struct base_err *err)
     return rc;
 }
 
+/* Passes about LSMI_STEP_BYTES of the SSTable's rows to the build. */
 static int scan(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
@@ -151,6 +153,7 @@ static int scan(struct lsm_table *table, struct base_err *err)
     return rc;
 }
 
+/* Runs one step of writing the index files, and attaches them to the SSTable after the last one. */
 static int finish(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
@@ -229,6 +232,7 @@ struct cleaning {
     struct base_err *err;
 };
 
+/* Removes the file `name` if it is an index file whose SSTable or index no longer exists. */
 static int clean_one(void *ctx, const char *name)
 {
     struct cleaning *c = ctx;

@@ -45,6 +45,7 @@ struct lsm_edit {
     struct base_uuid table;
     int64_t first, last; /* tokens, inclusive */
     struct base_key_range keys;
+    /* The undecoded payload of the kinds from LSM_EDIT_LATER on. It points into the edit. */
     struct base_slice more;
 };
 /* Decodes the next change of an edit. Returns false if it is corrupt or belongs to another format

@@ -138,8 +138,8 @@ BASE_MUST int lsm_replay(struct lsm_store *store, struct base_err *err);
 BASE_MUST int lsm_catch_up(struct lsm_store *store, struct base_err *err);
 /* Stops the background jobs and closes the store. First flushes the tables that have unlogged
  * writes, or all tables if the next replay would read more than `flush_over_bytes`. Returns BUSY
- * and leaves the store open if a source from lsm_read is neither closed nor parked. After any other
- * error the store is closed; IO means that the latest writes may not be durable. */
+ * and leaves the store open if a source from lsm_read still pins data (see lsm_read_park). After
+ * any other error the store is closed; IO means that the latest writes may not be durable. */
 BASE_MUST int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err);
 /* Performs the flush of lsm_close while the store is still in use, so that a following close is
  * quick. */
@@ -181,7 +181,7 @@ BASE_MUST int lsm_sync(struct lsm_store *store, struct base_err *err);
 /* Opens a source (a partition iterator, base/row/merge.h) over a snapshot of the table. It merges
  * every memtable and SSTable that may hold data for `cmd`, and returns tombstones only with
  * `keep_tombstones`. The source pins what it reads and is not thread-safe. `cmd` and everything it
- * points to must stay valid until the source is parked or closed.
+ * points to must stay valid until the source is closed or passed to lsm_read_park.
  *
  * The `extra` sources (an open transaction's writes) are merged in. The call takes ownership of
  * them, even on failure. `reuse` is NULL or a source from an earlier lsm_read of any table; that
@@ -206,14 +206,15 @@ BASE_MUST int lsm_index_counts(struct lsm_table *table, const struct base_read *
 #define LSM_READ_INLINE_KEY_MAX 4096 /* reads with longer keys count as blocking */
 bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd);
 /* Releases everything that a source from lsm_read pins (memtables, SSTables, blocks, extra sources)
- * but keeps its memory, so that it can be passed as `reuse` to a later lsm_read. A parked source
- * returns no more data. close() frees it. */
+ * but keeps its memory, so that it can be passed as `reuse` to a later lsm_read. The source returns
+ * no more data afterwards. close() frees it. */
 void lsm_read_park(struct base_source *source);
 
 /* An overlay holds uncommitted mutations of any number of tables, so that their writer can read
  * them. A read returns only the rows of cmd->table_id. It is not thread-safe. */
 struct lsm_overlay;
 struct lsm_overlay *lsm_overlay_new(void);
+/* Adds exactly one encoded mutation to the overlay. */
 BASE_MUST int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation,
                                 struct base_err *err);
 /* Returns a savepoint. lsm_overlay_rollback undoes everything applied after it; sources that were
@@ -275,14 +276,15 @@ BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
 /* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
  * without leaving tombstones. If there are any, it flushes the table and waits for a major
  * compaction. The caller must keep writes to these ranges away, and must not call lsm_table_own
- * meanwhile. If corrupt SSTables are in the way, the table's corrupt files are set aside and
- * salvaged, and their fences remain (lsm/fence.h). After a failure some of the rows may remain. */
+ * meanwhile. If corrupt SSTables are in the way, each corrupt file of the table is linked into
+ * LSM_SET_ASIDE_DIR and replaced by a copy of its readable blocks; the lost key ranges stay
+ * recorded as fences (lsm/fence.h). After a failure some of the rows may remain. */
 BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_tokens *tokens,
                                 size_t count, struct base_err *err);
-/* If the table has data in these token ranges, lsm_table_set_aside flushes it and makes durable
- * hard links to all its SSTables in LSM_SET_ASIDE_DIR/KEYSPACE.TABLE under the store's directory.
- * The store never reads or removes the links. Sets *linked to whether there was any data. Repeating
- * the call is harmless. */
+/* Quarantine. If the table has data in these token ranges, lsm_table_set_aside flushes it and makes
+ * durable hard links to all its SSTables in LSM_SET_ASIDE_DIR/KEYSPACE.TABLE under the store's
+ * directory, so that an operator can recover the data later. The store never reads or removes the
+ * links. Sets *linked to whether there was any data. Repeating the call is harmless. */
 #define LSM_SET_ASIDE_DIR "set_aside"
 BASE_MUST int lsm_table_set_aside(struct lsm_table *table, const struct lsm_tokens *tokens,
                                   size_t count, bool *linked, struct base_err *err);
@@ -334,7 +336,7 @@ struct lsm_table_stats {
     uint64_t reads, writes, bloom_checks, bloom_false_positives;
     uint64_t compactions_pending, compacted_bytes;
     uint64_t partition_size_max, partition_size_mean;
-    uint64_t fence_count; /* lsm/fence.h */
+    uint64_t fence_count; /* key ranges in which data may have been lost (lsm/fence.h) */
 };
 /* Build progress and size of one secondary index. */
 struct lsm_index_stats {
@@ -366,18 +368,19 @@ struct lsm_stats {
     uint64_t memtable_bytes, cache_bytes, cache_hits, cache_misses, cache_entries;
     uint64_t flushed_bytes, compacted_bytes_read, compacted_bytes_written, flushes, compactions;
     uint64_t table_count, sstable_count, disk_bytes;
-    uint64_t open_reads; /* sources that are neither closed nor parked; they make lsm_close fail */
+    uint64_t open_reads; /* sources from lsm_read that still pin data; they make lsm_close fail */
+    /* The store has stopped writing after a failed write or sync of the commit log. */
     bool stopped;
     /* A write was recently rejected for lack of disk space, or a flush, compaction or index build
      * is waiting for space. */
     bool disk_full;
-    /* a write was recently rejected for that reason, and none accepted since */
+    /* A write was recently rejected for lack of disk space, and none has been accepted since. */
     bool refuses_writes;
-    uint64_t writes_refused_full;
+    uint64_t writes_refused_full; /* Number of writes that were rejected for lack of disk space. */
 };
 void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats);
 void lsm_get_stats(struct lsm_store *store, struct lsm_stats *stats);
-/* Adds the store's degraded states to `report`. Its only I/O is listing the set-aside files. */
+/* Adds the store's degraded states to `report`. Its only I/O is listing LSM_SET_ASIDE_DIR. */
 void lsm_report_degraded(struct lsm_store *store, struct base_degraded *report);
 
 /* Access to single SSTables for offline tools (`ringlet sstable`). For files that may be corrupt,

@@ -1,6 +1,6 @@
 /* The manifest: a file of checksummed edits (lsm/core/record.h) that CURRENT points to, as in
- * LevelDB. The format is in docs/formats/manifest.md. The header takes HEADER bytes, and the first
- * record starts at offset FIRST.
+ * LevelDB. The format is in docs/formats/manifest.md. The header takes `HEADER` bytes, and the
+ * first record starts at offset `FIRST`.
  *
  * Invariants:
  *  1. An edit is synced before the next one is written, so only the last edit can be torn.
@@ -43,6 +43,7 @@ static int put_uuid(struct base_buf *edit, struct base_uuid id)
     return base_buf_put(edit, id.b, sizeof id.b);
 }
 
+/* Appends the start of a change: its lsm_edit_kind and a number. */
 static int put_tagged(struct base_buf *edit, uint8_t tag, uint64_t value)
 {
     int rc = base_buf_put_u8(edit, tag);
@@ -267,6 +268,7 @@ static int reserve(struct lsmi_manifest *m, size_t more)
     return rc;
 }
 
+/* Inserts the SSTable in id order. Returns false if its id is already present. */
 static bool apply_add(struct lsmi_manifest *m, const struct lsm_edit *edit)
 {
     uint64_t id = edit->number;
@@ -427,6 +429,8 @@ static void file_path(const struct lsmi_manifest *m, uint64_t number, char path[
     snprintf(path, PATH_MAX_, "%s/MANIFEST-%010llu", m->dir, (unsigned long long)number);
 }
 
+/* Writes a record at m->offset, syncs the file if `sync` is set, and advances the offset on
+ * success. */
 static int record_append(struct lsmi_manifest *m, uint32_t kind, struct base_slice payload,
                          bool sync, struct base_err *err)
 {
@@ -466,6 +470,7 @@ static int snapshot(const struct lsmi_manifest *m, struct base_buf *out)
     return rc;
 }
 
+/* Atomically and durably points CURRENT to the manifest file with this number. */
 static int current_write(struct lsmi_manifest *m, uint64_t number, struct base_err *err)
 {
     char path[PATH_MAX_], temporary[PATH_MAX_], text[64];
@@ -581,6 +586,7 @@ int lsmi_manifest_remove_cleared_fences(struct lsmi_manifest *m, struct base_err
 
 /* Reading. */
 
+/* Reads a file into *data, which has one spare byte at its end. The caller frees it. */
 static int read_whole(struct base_fs *fs, const char *path, uint8_t **data, size_t *len,
                       struct base_err *err)
 {
@@ -669,6 +675,8 @@ void lsmi_manifest_head(struct base_slice bytes, uint64_t number, struct lsm_rec
                                      .is_corrupt = !found};
 }
 
+/* Checks the header of the manifest file `bytes` and applies its edits to `m`. A torn tail is
+ * ignored, but an invalid record that had been synced is CORRUPT. */
 static int load(struct lsmi_manifest *m, const char *path, struct base_slice bytes,
                 struct base_err *err)
 {

@@ -48,13 +48,15 @@ struct lsmi_manifest {
     size_t sstable_count, sstable_cap;
     struct lsmi_manifest_table *tables;
     size_t table_count, table_cap;
-    struct lsm_fence *fences; /* their ids are not recorded */
+    struct lsm_fence *fences; /* key ranges with lost data (lsm/fence.h), without their ids */
     size_t fence_count, fence_cap;
     uint64_t next_id; /* greater than every SSTable id ever committed */
     uint64_t log_low; /* the commit log is needed from this position on */
     uint64_t adds;    /* `added` of the most recently added SSTable */
     /* The file: */
     struct base_file *file;
+    /* `number` is the number in the file's name, and `seed` seeds the record checksums. The next
+     * record is written at `offset`, and the file is known to be durable up to `synced`. */
     uint64_t number, seed, offset, synced;
     uint64_t loaded_size; /* file size when it was read, including a torn tail */
     uint64_t live_size;   /* file size after the last rewrite */
@@ -94,8 +96,10 @@ BASE_MUST int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fen
 BASE_MUST int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m,
                                 struct base_uuid table);
 BASE_MUST int lsmi_edit_remove(struct base_buf *edit, uint64_t id);
+/* Records that the table needs no commit log record before position `upto`. */
 BASE_MUST int lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto);
 BASE_MUST int lsmi_edit_drop(struct base_buf *edit, struct base_uuid table); /* and its SSTables */
+/* Records that the store needs no commit log record before position `low`. */
 BASE_MUST int lsmi_edit_log_low(struct base_buf *edit, uint64_t low);
 /* Replaces the SSTable's repaired ranges. An empty list marks it as entirely unrepaired. */
 BASE_MUST int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,

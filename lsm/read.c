@@ -1,8 +1,16 @@
-/* Read path: merges the memtable and SSTable sources of a read command into one source (lsm/lsm.h).
+/* Read path: merges the memtable and SSTable sources (partition iterators) of a read command into
+ * one source, a struct lsmi_read (lsm/lsm.h).
  *
- * A read pins one version of its table. It owns the storage of its sources and keeps it when it is
- * reused, so a point read with `reuse` allocates nothing. It releases its pins as soon as it has
- * reported that there are no more partitions, because the caller borrows no data at that point.
+ * A read pins one version of its table, that is, its memtables and SSTables at one moment. It owns
+ * the storage of its sources and keeps it when it is reused, so a point read with `reuse` allocates
+ * nothing. It releases its pins as soon as it has reported that there are no more partitions,
+ * because the caller borrows no data at that point.
+ *
+ * A fence is a key range in which this store may have lost data (lsm/fence.h). It is pending while
+ * the corrupt SSTable is still part of the table, and salvaged once that file has been replaced by
+ * a copy of its readable blocks. An ordinary read fails when it reaches any fence.
+ * lsm_read_salvaged, which serves repair, reads through salvaged fences and fails only at pending
+ * ones.
  *
  * Invariant: between calls, `merge` holds exactly the sources of this read. It is emptied before
  * their storage is reused. */
@@ -41,6 +49,8 @@ static void park(struct lsmi_read *s)
     unpin(s);
 }
 
+/* Returns the next partition. At the end, fails if the command was cut short at a fence, and
+ * otherwise releases the pins. */
 static int stream_partition(struct base_source *base, struct base_partition *out,
                             struct base_err *err)
 {
@@ -115,6 +125,7 @@ static bool storage_reserve(void ***items, size_t *cap, size_t count, size_t siz
     return true;
 }
 
+/* Allocates storage for this many memtable, SSTable and extra sources. */
 static int stream_reserve(struct lsmi_read *s, size_t memtables, size_t sstables, size_t extra,
                           struct base_err *err)
 {
@@ -148,6 +159,7 @@ static bool can_sstable_match(struct lsm_sstable *sst, const struct base_read *c
     return !cmd->start_pkey.len || base_slice_compare(lsmi_sst_pkey_max(sst), cmd->start_pkey) >= 0;
 }
 
+/* Opens a source over `sst` in slot *used of s->sstables, and appends it to s->sources. */
 static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *sst,
                        const struct base_read *cmd, struct base_err *err)
 {
@@ -160,8 +172,9 @@ static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *ss
     return BASE_OK;
 }
 
-/* Selects and positions the read's sources. On failure, those already opened are left in
- * s->sources. */
+/* Opens the memtables and SSTables that may hold data for the command. `seq` is NULL to read the
+ * memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On failure,
+ * the sources already opened are left in s->sources. */
 static int sources_open(struct lsmi_read *s, const struct base_read *cmd,
                         const uint64_t (*seq)[LSMI_SHARDS_MAX], struct base_err *err)
 {
@@ -221,7 +234,7 @@ int lsmi_read_fill(struct lsmi_read *s, const struct base_read *cmd,
     return rc;
 }
 
-/* Parks and returns the read `reuse`, or allocates a new read if it is NULL. */
+/* Returns the read `reuse` with its pins released, or allocates a new read if it is NULL. */
 static struct lsmi_read *stream_take(struct base_source *reuse)
 {
     if (reuse) {
@@ -236,7 +249,8 @@ static struct lsmi_read *stream_take(struct base_source *reuse)
     return s;
 }
 
-/* Returns false if an acknowledged write is still incomplete for lack of memory. */
+/* Applies the acknowledged writes that the memtables had no memory for, which the read must see.
+ * Returns false if memory is still short. */
 static bool complete_writes(struct lsm_store *store)
 {
     if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
@@ -261,7 +275,9 @@ static void get_tokens(const struct base_read *cmd, int64_t *first, int64_t *las
         *first = base_token_get(cmd->start_pkey.data);
 }
 
-/* Replaces *cmd by the part of it that precedes s->fence. Fails if there is no such part. */
+/* Replaces *cmd by the part of it that precedes s->fence. Returns CORRUPT if there is no such part.
+ * With `salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the result is
+ * BUSY. */
 static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool salvaged,
                          struct base_err *err)
 {
@@ -279,7 +295,18 @@ static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool
     return BASE_OK;
 }
 
-/* Implements lsm_read, and with `salvaged` lsm_read_salvaged. */
+/* Implements lsm_read, and with `salvaged` lsm_read_salvaged. `extra` holds sources of a
+ * transaction's uncommitted writes, which are merged in. The steps are:
+ *  1. Handle a table that is suspended because its TRUNCATE could not be recorded yet. Its rows are
+ *     logically deleted, so it reads as empty. It accepts no writes, so a read that merges
+ *     uncommitted writes fails instead.
+ *  2. Under one hold of table->lock, pin the version and find the first fence in the range. The
+ *     description is pinned too if the read needs its indexes, its name, or its list of dropped
+ *     columns, whose cells the merge hides.
+ *  3. Select the rows by the command's explicit list of row keys or by a secondary index, if either
+ *     applies.
+ *  4. Otherwise open all sources. An incremental repair (cmd->unrepaired_s) omits the SSTables that
+ *     are already repaired. */
 static int open_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
                      bool salvaged, struct base_source *const *extra, size_t extra_count,
                      struct base_source *reuse, struct base_source **out, struct base_err *err)

@@ -13,7 +13,7 @@
  *     is read as of that moment. A memtable's index tree is not versioned, but it contains the keys
  *     of all visible rows, and additional keys are harmless.
  *  2. Row keys arrive in ascending order, so partitions do too. A partition's rows are read in
- *     consecutive batches of at most ROWS. A reversed read needs all row keys of the partition
+ *     consecutive batches of at most `ROWS`. A reversed read needs all row keys of the partition
  *     first. It keeps at most ROWS_REVERSED, and beyond that reads the whole partition.
  *  3. Only rows within the command's token range, partition and slices are returned. */
 #include "lsm/read_private.h"
@@ -33,11 +33,11 @@ struct lsmi_index_read {
     struct lsmi_row_keys *row_keys;
     struct lsm_row_key next; /* the next row key, in next_buf */
     struct base_buf next_buf;
-    bool has_next, ended;
-    /* The current partition: */
+    bool has_next, ended; /* `next` has not been consumed; the iterator has no more keys */
+    /* The current partition. `sub` is the command with which the merge reads it. */
     struct base_read sub;
     struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
-    struct base_range *ranges;
+    struct base_range *ranges;              /* one slice for each row of the current batch */
     size_t range_count, range_cap, offset_cap;
     size_t *offsets; /* offset and length in `keys`, two entries per range */
     bool in_partition;
@@ -185,6 +185,7 @@ int lsm_index_counts(struct lsm_table *table, const struct base_read *cmd, uint6
     return rc;
 }
 
+/* Records the memtables' current sequence numbers, which define the read's snapshot. */
 static int note_seq(struct lsmi_index_read *r, const struct lsmi_version *view)
 {
     r->seq = malloc(view->memtable_count * sizeof *r->seq);
@@ -293,6 +294,7 @@ static bool in_slices(const struct base_slices *slices, struct base_slice ckey)
            (!slices->ranges[from].lo.len || base_slice_compare(slices->ranges[from].lo, ckey) <= 0);
 }
 
+/* Adds the row `ckey` to the current batch. Returns false if memory runs out. */
 static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
 {
     const size_t count = r->range_count + 1;
@@ -307,7 +309,7 @@ static bool add_range(struct lsmi_index_read *r, struct base_slice ckey)
     return base_buf_put_slice(&r->keys, ckey) == BASE_OK;
 }
 
-/* Collects the next row keys of the partition r->pkey into r->ranges. Sets r->whole if a key refers
+/* Collects the next row keys of the partition r->pkey into r->ranges. Sets `whole` if a key refers
  * to the whole partition, or if there are too many keys for a reversed read. */
 static int gather_ranges(struct lsmi_index_read *r, struct base_err *err)
 {
@@ -350,13 +352,14 @@ static int skip(struct lsmi_index_read *r, bool token, int64_t of_token, struct 
 
 /* Partitions. */
 
+/* Reopens the merge's sources for the command `sub`, at the read's snapshot. */
 static int fill_stream(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
 {
     lsmi_read_empty(s);
     return lsmi_read_fill(s, &r->sub, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq, NULL, 0, err);
 }
 
-/* Reads the next partition header from the merge. Unless r->many is set, the header is copied,
+/* Reads the next partition header from the merge. Unless `many` is set, the header is copied,
  * because the merge is refilled while the partition is being read. */
 static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
                                  struct base_partition *out, struct base_err *err)
@@ -404,6 +407,7 @@ static int begin_token(struct lsmi_index_read *r, struct lsmi_read *s, struct ba
     return fill_stream(r, s, err);
 }
 
+/* Starts reading the partition of the next row key: its first batch of rows, or all of it. */
 static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
 {
     base_buf_reset(&r->pkey);

@@ -17,17 +17,23 @@ struct lsmi_index_read; /* read_by_index.c */
 
 struct lsmi_read {
     struct base_source source;
+    /* Merges `sources`. It is allocated by the first read and then reused. */
     struct base_source *merge;
     struct lsm_store *store;
-    struct lsmi_version *view; /* NULL while parked */
-    struct lsmi_desc *desc;    /* held for `fence`, or if `options` points to its dropped columns */
+    struct lsmi_version *view; /* pinned memtables and SSTables; NULL once released */
+    /* The table's description. It is held only if `fence` is set, whose error names the table, or
+     * if `options` points to its dropped columns. */
+    struct lsmi_desc *desc;
     /* Repaired ranges to skip for cmd->unrepaired_s. Held only until the sources are open. */
     struct lsmi_marks *marks;
     struct base_merge_options options;
-    /* With a fence in the range (fence.id != 0), `clipped` is read, and then the read fails. */
+    /* The first fence (a key range in which data may have been lost, lsm/fence.h) that the command
+     * touches; fence.id is 0 if there is none. The read then returns the partitions of `clipped`,
+     * the part of the command before the fence, and fails after them. */
     struct lsm_fence fence;
     struct base_read clipped;
     struct lsmi_index_read *indexed; /* NULL unless an index or a key list selects the rows */
+    /* Storage for the memtable and SSTable sources, which is kept from one read to the next. */
     struct lsmi_mt_source **memtables;
     struct lsmi_sst_source **sstables;
     size_t memtable_cap, sstable_cap; /* numbers of allocated sources */

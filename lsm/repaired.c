@@ -70,6 +70,7 @@ bool lsmi_repaired_decode(struct base_slice bytes, struct lsmi_repaired **out)
     return ok;
 }
 
+/* Returns whether one of the ranges contains all of (after, upto], or that range is empty. */
 static bool covers(const struct lsm_tokens *tokens, size_t count, int64_t after, int64_t upto)
 {
     size_t lo = 0, hi = count; /* find the last range that begins at or before `after` */
@@ -121,6 +122,8 @@ static size_t intersect(const struct lsm_tokens *a, size_t a_count, const struct
 
 /* The copy of the repaired state that readers and compactions use. */
 
+/* The repaired state of one SSTable, copied from its manifest entry. `added` orders the SSTables by
+ * when their data was added to the store, and `repaired` is NULL if no range is repaired. */
 struct mark {
     uint64_t id, added;
     struct lsmi_repaired *repaired;
@@ -305,6 +308,8 @@ void lsmi_repaired_merged(struct lsm_table *table, uint64_t id, uint64_t added)
 
 /* Repairs. */
 
+/* Flushes the table if its memtables are large, because only data in SSTables can be marked as
+ * repaired. */
 static void flush_if_large(struct lsm_table *table)
 {
     struct lsm_store *store = table->store;
@@ -321,6 +326,8 @@ static void flush_if_large(struct lsm_table *table)
                    err.text);
 }
 
+/* Adds to *out the size of the table's SSTables, and an estimate of the part not repaired since
+ * `since_s`. */
 static void measure_unrepaired(struct lsm_table *table, int64_t since_s,
                                struct base_repair_bytes *out)
 {
@@ -390,8 +397,9 @@ static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_
     return rc;
 }
 
-/* Appends one table's changes to `edit`. Ranges that have moved to other nodes in the meantime are
- * not marked. */
+/* Appends changes that mark the ranges in `what` as repaired in the table's SSTables that existed
+ * at the watermark `place`. Ranges that have moved to other nodes in the meantime are not
+ * marked. */
 static int mark_table(struct lsm_table *table, const struct base_repaired *what, uint64_t place,
                       int64_t at_s, int64_t since_s, struct base_buf *edit)
 {

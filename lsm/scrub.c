@@ -1,5 +1,8 @@
 /* Verification of a store's files (lsm/fence.h): lsm_verify, lsm_scrub and the background scrubber
- * all run the same pass, which checks one SSTable and then its index files at a time.
+ * all run the same pass, which checks one SSTable and then its index files at a time. The tokens of
+ * an unreadable block are fenced, that is, recorded as possibly lost, so that reads of them fail.
+ * lsm_scrub then salvages each corrupt file (replaces it by a copy of its readable blocks) and
+ * removes the fences.
  *
  * Each file is opened again by its name. The pass therefore sees what the next start would see, and
  * neither the block cache nor an open descriptor of a deleted file hides a fault. */
@@ -27,8 +30,8 @@ struct pass {
     struct lsm_sstable *sst;
     size_t next_index;        /* position among the table's indexes */
     struct lsm_sstable *file; /* `sst` or one of its index files; NULL between files */
-    struct lsmi_walk walk;
-    struct base_err fault; /* a fault in the file outside its blocks */
+    struct lsmi_walk walk;    /* iterates over the blocks of `file` */
+    struct base_err fault;    /* a fault in the file outside its blocks */
 };
 
 /* Moves the pass to the SSTable with the next id, and recomputes bytes_total. Leaves pass->sst NULL
@@ -80,6 +83,8 @@ static struct lsm_sstable *select_index_file(struct pass *pass)
     return file;
 }
 
+/* Marks the current SSTable as suspect and fences the tokens [first, last], if there are any. Does
+ * nothing while an index file is being checked. */
 static int fence_tokens(struct pass *pass, int64_t first, int64_t last,
                         const struct base_err *cause, struct base_err *err)
 {
@@ -89,6 +94,7 @@ static int fence_tokens(struct pass *pass, int64_t first, int64_t last,
     return BASE_OK;
 }
 
+/* Fences the tokens of an unreadable block that the walk has skipped. */
 static int fence_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
                       struct base_err *err)
 {
@@ -125,7 +131,8 @@ static void release_file(struct pass *pass)
     pass->file = NULL;
 }
 
-/* Acts on what was found in pass->file. */
+/* Adds pass->file to the report and releases it. A corrupt index file is rebuilt, and a corrupt
+ * SSTable is marked as suspect. */
 static int end_file(struct pass *pass, struct base_err *err)
 {
     const struct base_err *fault = pass->fault.code ? &pass->fault : &pass->walk.fault;
@@ -199,6 +206,8 @@ static void end_pass(struct pass *pass)
 
 /* Verification and scrubbing on request. */
 
+/* Returns INTERRUPTED if lsm_scrubber_cancel was called since the count `cancellations` was read,
+ * or if `wait` asks to stop. */
 static int check_interrupt(struct lsm_store *store, uint64_t cancellations,
                            const struct lsm_wait *wait, double fraction, struct base_err *err)
 {

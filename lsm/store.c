@@ -175,6 +175,7 @@ static int clean_one(void *ctx, const char *name)
     return c->rc != BASE_OK;
 }
 
+/* Removes the unreferenced files in sst/ or, without `in_sst`, in the store's own directory. */
 static int clean(struct lsm_store *store, bool in_sst, struct base_err *err)
 {
     char dir[LSMI_PATH_MAX];
@@ -344,6 +345,8 @@ static int replay_wait(struct lsm_store *store, struct base_err *err)
     return BASE_OK;
 }
 
+/* Applies the mutations of one log record, except those of dropped tables and those already
+ * flushed. */
 static int replay_group(void *ctx, uint64_t position, struct base_slice group, struct base_err *err)
 {
     struct lsm_store *store = ctx;
@@ -448,6 +451,8 @@ void lsm_expect_log_end(struct lsm_store *store, uint64_t position)
     lsmi_log_expect_end(store->log, position);
 }
 
+/* Fences all tokens of every table, that is, records that any of their data may be lost
+ * (lsm/fence.h). */
 static int fence_all_tables(struct lsm_store *store, struct base_err *err)
 {
     int rc = BASE_OK;

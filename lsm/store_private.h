@@ -63,13 +63,15 @@ struct lsmi_desc {
     struct lsm_table_desc desc;
 };
 
-/* The fences of one table, in no particular order (fence.c). A zeroed struct is an empty set. */
+/* A set of fences of one table, in no particular order (fence.c). A fence is a key range in which
+ * data may have been lost (lsm/fence.h). A zeroed struct is an empty set. */
 struct lsmi_fences {
     struct lsm_fence *items;
     size_t count, cap;
 };
 
-/* What is known about an SSTable's file. Only a sound one is compacted or indexed. */
+/* What is known about an SSTable's file. Only an intact one is compacted or indexed. To salvage a
+ * corrupt file is to replace it by a copy of its readable blocks. */
 enum lsmi_health {
     LSMI_SOUND,
     LSMI_SUSPECT, /* a fault was found; a rewrite without loss is due */
@@ -83,8 +85,8 @@ enum lsmi_health {
  * (table_job.c). */
 enum lsmi_phase { LSMI_PICK, LSMI_COPY, LSMI_INDEX, LSMI_COMMIT, LSMI_PHASE_COUNT };
 struct lsmi_table_job_ops {
-    const char *name; /* name of the base_job */
-    int lane;
+    const char *name;      /* name of the base_job */
+    int lane;              /* the executor's worker queue (BASE_LANE_*) */
     bool stops_if_corrupt; /* after CORRUPT, the job stays stopped until the store is reopened */
     int (*steps[LSMI_PHASE_COUNT])(struct lsm_table *table, struct base_err *err);
     void (*reset)(struct lsm_table *table); /* ends or abandons the item and returns to LSMI_PICK */
@@ -96,32 +98,36 @@ struct lsmi_table_job {
     const struct lsmi_table_job_ops *ops;
     struct lsm_table *table;
     enum lsmi_phase phase;
-    uint64_t started_ns;             /* monotonic time at which the current item started */
-    uint64_t retry_ns, retry_due_ns; /* retry_ns is 0 unless the last attempt failed */
+    uint64_t started_ns; /* monotonic time at which the current item started */
+    /* backoff delay (0 unless the last attempt failed) and its end */
+    uint64_t retry_ns, retry_due_ns;
     /* Protected by table->lock: */
-    bool posted, again;       /* again: requested while already posted */
+    /* `posted`: the job is queued or running. `again`: it was requested while posted. */
+    bool posted, again;
     bool failing;             /* waiting for a retry */
     bool stopped;             /* an input is corrupt */
-    uint64_t requested, done; /* counts of memtable flushes or of major compactions */
+    uint64_t requested, done; /* flushes or major compactions that were requested, and completed */
     double fraction;          /* progress of the current item */
     uint64_t failures;
     struct base_err err; /* the last failure */
 };
 
+/* The job that writes a table's immutable memtables to SSTables (flush.c). */
 struct lsmi_flush {
     struct lsmi_table_job job;
     struct lsmi_version *view; /* pins the memtable being flushed */
     struct lsmi_memtable *memtable;
-    uint64_t id;
-    struct base_read cmd;
+    uint64_t id;          /* of the SSTable being written */
+    struct base_read cmd; /* selects all of the memtable's data */
     struct lsmi_mt_source *source;
     struct base_source *merge;
-    bool in_partition;
+    bool in_partition; /* the writer is in the middle of a partition */
     struct lsmi_sst_writer *writer;
     struct lsmi_index_build *index; /* NULL if the table has no indexes */
     struct lsm_sstable *sstable;    /* written, not yet in the manifest */
 };
 
+/* The job that runs a table's compactions and salvages (compaction_schedule.c). */
 struct lsmi_compact {
     struct lsmi_table_job job;
     struct lsmi_version *view; /* pins the inputs */
@@ -131,9 +137,11 @@ struct lsmi_compact {
     struct lsmi_index_build *index; /* NULL if the table has no indexes */
     struct lsm_sstable **inputs;
     size_t input_count;
-    uint64_t id, size_in;
-    uint64_t major;              /* the major compaction request being served, group by group */
-    unsigned group;              /* the next group of that request */
+    uint64_t id, size_in; /* the output's id, and the total file size of the inputs */
+    /* The value of job.requested that the running major compaction serves, or 0 if none is running.
+     * It compacts one lsmi_group at a time. */
+    uint64_t major;
+    unsigned group;              /* the lsmi_group that the major compaction handles next */
     struct lsm_sstable *sstable; /* the output; NULL if no data was left */
     struct lsmi_walk *salvage;   /* if not NULL, reads the only input, which is corrupt */
     struct lsmi_fences lost;     /* what the salvage has skipped */
@@ -151,7 +159,8 @@ struct lsmi_index_job {
     bool source_open, in_partition;
 };
 
-/* The token ranges that this node owns (cleanup.c). */
+/* An immutable, reference-counted set of token ranges (sorted, disjoint), usually those that this
+ * node owns (cleanup.c). */
 struct lsmi_owned {
     atomic_int refs;
     size_t count;
@@ -167,21 +176,25 @@ struct lsm_table {
     pthread_mutex_t lock;
     struct lsmi_desc *desc;
     struct lsmi_version *view;
-    struct lsmi_memtable *memtable; /* view->memtables[0]; changes under switch_lock exclusive */
-    struct lsmi_owned *owned;       /* NULL if all tokens are owned */
-    bool clean_after_flush;         /* request a major compaction after the next flush */
-    _Atomic int64_t keep_from_s;    /* lsm_table_keep_deletions */
-    struct lsmi_marks *marks;       /* repaired state (repaired.c); NULL if there is none */
-    /* Watermark of the last repair. This and the next two fields are protected by manifest_lock. */
+    /* the version's memtables[0]; changes under switch_lock exclusive */
+    struct lsmi_memtable *memtable;
+    struct lsmi_owned *owned; /* NULL if all tokens are owned */
+    bool clean_after_flush;   /* request a major compaction after the next flush */
+    /* tombstones from this time on are retained (lsm_table_keep_deletions) */
+    _Atomic int64_t keep_from_s;
+    struct lsmi_marks *marks; /* repaired state (repaired.c); NULL if there is none */
+    /* The manifest's `adds` when the last repair began. This and the next two fields are protected
+     * by manifest_lock. */
     uint64_t begun;
-    bool marks_invalid;
-    struct lsmi_owned *kept;     /* set by lsm_table_keep_repaired */
-    struct lsmi_fences salvaged; /* changes under manifest_lock and `lock` together */
-    struct lsmi_fences pending;
-    bool fences_unsaved; /* `salvaged` or `pending` has a change that the manifest lacks */
-    bool is_fenced;      /* `salvaged` or `pending` is not empty */
+    bool marks_invalid;      /* lsm_table_keep_repaired failed, so no data counts as repaired */
+    struct lsmi_owned *kept; /* ranges that may be marked as repaired (lsm_table_keep_repaired) */
+    /* Fences over data that is lost. They change under manifest_lock and `lock` together. */
+    struct lsmi_fences salvaged;
+    struct lsmi_fences pending; /* fences over unreadable blocks of SSTables not yet salvaged */
+    bool fences_unsaved;        /* `salvaged` or `pending` has a change that the manifest lacks */
+    bool is_fenced;             /* `salvaged` or `pending` is not empty */
     bool dropped;
-    bool truncating;
+    bool truncating;          /* a truncation is being committed, so the memtable is not switched */
     atomic_bool is_suspended; /* lsm_table_set_suspended */
     atomic_int write_error;   /* lsm_table_set_write_error; changes under switch_lock exclusive */
     _Atomic uint64_t truncated_epoch; /* changes under switch_lock exclusive */
@@ -201,8 +214,9 @@ struct lsm_store {
     struct lsmi_cache *cache;
     pthread_mutex_t manifest_lock;
     struct lsmi_manifest manifest;
-    uint64_t next_id; /* under manifest_lock */
-    /* under manifest_lock; ties repair watermarks to this opening; 0 if none */
+    uint64_t next_id; /* id of the next SSTable; under manifest_lock */
+    /* A random id that ties repair watermarks to this opening of the store, or 0 before the first
+     * repair. Protected by manifest_lock. */
     uint64_t repairs_id;
     pthread_rwlock_t write_gate, switch_lock;
     /* hash table by id with open addressing; table_cap is a power of two */
@@ -214,6 +228,7 @@ struct lsm_store {
     bool has_index_files;  /* index files were found when the store was opened */
     atomic_int jobs;       /* number of posted jobs */
     atomic_int open_reads; /* number of reads that pin a version */
+    /* The periodic sync of the commit log, and the preallocation of its next segment (write.c). */
     struct base_job sync_job, spare_job;
     atomic_bool sync_posted, spare_posted;
     uint64_t sync_due_ns;
@@ -226,6 +241,7 @@ struct lsm_store {
     _Atomic uint64_t refused_ns, refused;
     atomic_bool full_logged;
     atomic_bool nothing_set_aside; /* LSM_SET_ASIDE_DIR was absent or empty at the last check */
+    /* The size of all memtables, and of those among them that await or undergo a flush. */
     _Atomic uint64_t memtable_bytes, flushing_bytes;
     _Atomic uint64_t flushed_bytes, flushes, compactions, compacted_read, compacted_written;
     /* write.c: logged groups that memtables had no memory for, each as position le64, length le64
@@ -240,10 +256,10 @@ struct lsm_store {
     struct lsmi_import *imports;
     uint64_t last_transfer; /* the last export or import number assigned */
     /* fence.c, scrub.c: */
-    atomic_int fenced_tables;
+    atomic_int fenced_tables; /* number of tables that have a fence */
     _Atomic uint64_t last_fence_id, fences_generation, corrupt_files;
-    pthread_mutex_t fence_lock; /* protects the watcher and `scrubber`; a leaf lock */
-    void (*fences_changed)(void *ctx);
+    pthread_mutex_t fence_lock;        /* protects the watcher and `scrubber`; a leaf lock */
+    void (*fences_changed)(void *ctx); /* set by lsm_fences_watch */
     void *fences_ctx;
     struct lsm_scrubber_stats scrubber;
     _Atomic uint64_t cancellations; /* calls of lsm_scrubber_cancel */
@@ -257,10 +273,10 @@ int64_t lsmi_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_
 struct lsmi_owned *lsmi_owned_new(const struct lsm_tokens *tokens, size_t count);
 struct lsmi_owned *lsmi_owned_acquire(struct lsm_table *table);
 void lsmi_owned_release(struct lsmi_owned *owned);
-/* Makes a durable hard link to a corrupt SSTable, as lsm_table_set_aside does, and logs it. A
- * missing file is not an error. */
+/* Makes a durable hard link to a corrupt SSTable in the quarantine directory LSM_SET_ASIDE_DIR, as
+ * lsm_table_set_aside does, and logs it. A missing file is not an error. */
 int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err);
-/* Adds the state data_set_aside until the operator has removed the files. */
+/* Adds the degraded state data_set_aside to `report` if LSM_SET_ASIDE_DIR is not empty. */
 void lsmi_report_set_aside(struct lsm_store *store, struct base_degraded *report);
 
 /* Returns a reference to the table's repaired state (repaired.c), or NULL if there is none. */
@@ -274,7 +290,9 @@ void lsmi_marks_publish(struct lsm_table *table);
  * after `since_s`. */
 bool lsmi_is_repaired(const struct lsmi_marks *marks, const struct lsm_sstable *sst,
                       int64_t since_s, int64_t after, int64_t upto);
-/* Compaction groups by repair state. Only SSTables of the same group are merged. */
+/* Compaction groups by repair state: unrepaired; pending, that is, partly repaired or older than
+ * the start of the last repair; and repaired in all owned ranges. Only SSTables of the same group
+ * are merged. */
 enum lsmi_group { LSMI_GROUP_NEW, LSMI_GROUP_PENDING, LSMI_GROUP_REPAIRED, LSMI_GROUP_COUNT };
 /* Sets groups[i] to the lsmi_group of SSTable i of the version. */
 void lsmi_groups_get(struct lsm_table *table, const struct lsmi_version *view, uint8_t *groups);
@@ -296,7 +314,8 @@ BASE_MUST int lsmi_repaired_cut(struct lsm_table *table, int64_t first, int64_t 
 /* Returns a fence over `keys` that has no id yet. */
 struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct base_key_range keys,
                                  uint64_t sstable_id);
-/* Adds the fence under a new id, merged with those of the same SSTable that it touches. NOMEM. */
+/* Adds the fence to the set under a new id, merged with those of the same SSTable that it touches.
+ * Fails only with NOMEM. */
 BASE_MUST int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences,
                               struct lsm_fence fence);
 void lsmi_fences_fini(struct lsmi_fences *fences);
@@ -312,22 +331,25 @@ BASE_MUST int lsmi_fences_check(struct lsm_table *table, const struct lsm_tokens
 /* Makes the store the receiver of the SSTable's corruption reports. */
 void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst);
 enum lsmi_health lsmi_sstable_health(const struct lsm_sstable *sst);
-/* Marks an SSTable of the table as suspect and adds a pending fence, unless first > last. NOMEM. */
+/* Marks an SSTable of the table as suspect and adds a pending fence over the tokens [first, last],
+ * unless first > last. Fails only with NOMEM. */
 BASE_MUST int lsmi_fence_sstable(struct lsm_table *table, struct lsm_sstable *sst, int64_t first,
                                  int64_t last, const struct base_err *cause);
 /* Like lsmi_table_acquire, but fails with READONLY or NOTFOUND, naming `operation`. */
 BASE_MUST int lsmi_table_acquire_writable(struct lsm_store *store, struct base_uuid id,
                                           const char *operation, struct lsm_table **out,
                                           struct base_err *err);
-/* Raises the fences of a table that is being opened. Under manifest_lock. */
+/* Restores the fences of a table that is being opened, from the manifest and from its unreadable
+ * SSTables. Under manifest_lock. */
 BASE_MUST int lsmi_fences_load(struct lsm_table *table, struct base_err *err);
 /* Writes the table's fences to the manifest if they have changed. Takes manifest_lock. */
 BASE_MUST int lsmi_fences_save(struct lsm_table *table, struct base_err *err);
-/* Sets *next to the table's salvaged fences plus `lost`. Under manifest_lock. NOMEM. */
+/* Sets *next to the union of the table's salvaged fences and `lost`. Under manifest_lock. Fails
+ * only with NOMEM. */
 BASE_MUST int lsmi_fences_unite(struct lsm_table *table, const struct lsmi_fences *lost,
                                 struct lsmi_fences *next);
-/* Appends to `edit` that `salvaged` and the pending ones are the table's fences. Under
- * manifest_lock. */
+/* Appends changes to `edit` that replace the table's recorded fences by `salvaged` and its pending
+ * fences. Under manifest_lock. */
 BASE_MUST int lsmi_fences_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
                                struct base_buf *edit);
 /* Takes `next` as the table's salvaged fences (NULL: none). Under manifest_lock and table->lock. */
@@ -337,7 +359,8 @@ void lsmi_fences_prune(struct lsm_table *table);
 
 /* table.c. */
 
-/* Returns NOSPACE if the table is suspended, otherwise OK. */
+/* Returns NOSPACE if the table is suspended after a failed truncation (lsm_table_set_suspended),
+ * otherwise OK. */
 BASE_MUST int lsmi_table_check_suspended(struct lsm_table *table, struct base_err *err);
 struct lsmi_version *lsmi_version_acquire(struct lsm_table *table);
 void lsmi_version_release(struct lsmi_version *view);
@@ -470,8 +493,9 @@ void lsmi_imports_close(struct lsm_store *store);
 
 /* Allocated in advance for `unapplied`, which is needed exactly when memory has run out. */
 #define LSMI_UNAPPLIED_RESERVE ((1u << 20) + 4096)
-/* Completes the groups that were logged but not wholly applied. It must succeed before a read, a
- * write or a memtable switch. The caller holds switch_lock. After NOMEM it is repeated. */
+/* Applies the rest of the mutation groups that were logged but ran out of memory in the memtables.
+ * It must succeed before a read, a write or a memtable switch. The caller holds switch_lock. After
+ * NOMEM the next call tries again. */
 BASE_MUST int lsmi_apply_unapplied(struct lsm_store *store, struct base_err *err);
 void lsmi_sync_job_init(struct lsm_store *store);
 /* Applies one mutation that is logged at `position` (0 if it is not logged). The caller holds

@@ -69,6 +69,8 @@ struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_vers
 
 /* Descriptions. */
 
+/* Returns a deep copy of the description, including its name and dropped columns, or NULL if memory
+ * runs out. */
 static struct lsmi_desc *desc_new(const struct lsm_table_desc *from)
 {
     struct lsmi_desc *desc = calloc(1, sizeof *desc);
@@ -138,6 +140,8 @@ static void map_put(struct lsm_store *store, struct lsm_table *table)
     store->tables[at] = table;
 }
 
+/* Ensures that the map stays at most half full after one more insertion. Returns false if memory
+ * runs out. */
 static bool map_grow(struct lsm_store *store)
 {
     if ((store->table_count + 1) * 2 <= store->table_cap)
@@ -235,7 +239,8 @@ void lsmi_table_release(struct lsm_table *table)
 /* Opening. */
 
 /* Opens the file that a manifest entry names. If it is missing, corrupt or another file, returns a
- * suspect stand-in, which lsmi_fences_load fences. */
+ * placeholder that is marked as suspect. lsmi_fences_load then fences its tokens, that is, records
+ * them as possibly lost so that reads of them fail (lsm/fence.h). */
 static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_sstable *entry,
                         struct lsm_sstable **out, struct base_err *err)
 {
@@ -481,6 +486,8 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
     return BASE_OK;
 }
 
+/* Builds the edit that removes the table's SSTables and fences and makes a replay skip its log
+ * records before `upto`. */
 static int truncate_edit(struct lsm_table *table, const struct lsmi_version *view, uint64_t upto,
                          struct base_buf *edit)
 {
@@ -583,6 +590,7 @@ void lsm_table_set_truncated_epoch(struct lsm_table *table, uint64_t epoch)
     lsmi_unlock_exclusive(table->store);
 }
 
+/* Returns the error that was set with lsm_table_set_write_error, or OK. */
 static int check_write_error(struct lsm_table *table, struct base_err *err)
 {
     const int rc = atomic_load(&table->write_error);

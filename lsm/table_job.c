@@ -8,6 +8,8 @@
 #define RETRY_MIN_NS UINT64_C(50000000) /* doubles after each failure */
 #define RETRY_MAX_NS UINT64_C(10000000000)
 
+/* Logs and records a failed step and schedules its retry, or stops the job if its input is
+ * corrupt. */
 static void note_failure(struct lsmi_table_job *job, const struct base_err *err)
 {
     struct lsm_table *table = job->table;
@@ -85,6 +87,8 @@ static enum base_step job_end(struct lsmi_table_job *job, bool always)
     return BASE_STEP_DONE;
 }
 
+/* Runs one step of the job's current phase on behalf of the executor. The job ends when LSMI_PICK
+ * finds no work. */
 static enum base_step job_step(struct base_job *base)
 {
     struct lsmi_table_job *job = BASE_CONTAINER(base, struct lsmi_table_job, base);

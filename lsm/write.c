@@ -1,9 +1,10 @@
-/* Writing: back-pressure, commit log, memtables, durability (lsm/lsm.h).
+/* Write path: back-pressure, commit log, memtables, durability (lsm/lsm.h).
  *
- * A group is checked whole, appended to the log and applied, all under the write gate. In batch
- * mode it is synced before it is applied, so a reader never sees a write that a power loss could
- * undo. In periodic mode it is visible at once, and LSM_DURABLE_SYNCED syncs it after the gate is
- * released. */
+ * A group is a sequence of mutations that share one commit log record. It is validated as a whole,
+ * appended to the log and applied, all under the write gate (store->write_gate, a shared lock that
+ * excludes memtable switches). In batch mode it is synced before it is applied, so a reader never
+ * sees a write that a power loss could undo. In periodic mode it is visible at once, and
+ * LSM_DURABLE_SYNCED syncs it after the gate is released. */
 #include "base/log.h"
 #include "base/row/mutation.h"
 #include "lsm/commitlog/commitlog.h"
@@ -33,6 +34,8 @@ int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t 
 
 /* Background syncs. */
 
+/* Syncs the commit log when the period has elapsed, and repeats while the log has unsynced
+ * records. */
 static enum base_step sync_step(struct base_job *job)
 {
     struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, sync_job);
@@ -66,6 +69,7 @@ static void sync_cancelled(struct base_job *job)
     lsmi_job_done(store);
 }
 
+/* Preallocates the next commit log segment. */
 static enum base_step spare_step(struct base_job *job)
 {
     struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, spare_job);
@@ -95,6 +99,7 @@ void lsmi_sync_job_init(struct lsm_store *store)
                                          .lane = BASE_LANE_FLUSH};
 }
 
+/* Posts the periodic sync job, unless it is already posted. */
 static void sync_later(struct lsm_store *store)
 {
     bool expected = false;
@@ -212,6 +217,7 @@ static bool init_index(struct group_index *index, size_t count)
     return false;
 }
 
+/* Appends the entry to the bucket of its token. */
 static void link_entry(struct group_index *index, struct group_entry *entry, struct base_slice pkey)
 {
     struct group_entry **tail =

@@ -32,10 +32,10 @@ struct net_stream_server {
 struct net_stream_tls {
     struct net_stream *stream;
     gnutls_session_t session;
-    struct neti_tls_link *link;
-    struct net_hook hook; /* invariant 2 */
-    bool sending;         /* GnuTLS holds an unsent record, which must be sent first */
-    bool broken;
+    struct neti_tls_link *link; /* the certificates that this connection uses */
+    struct net_hook hook;       /* delivers data that GnuTLS has buffered (invariant 2) */
+    bool sending;               /* GnuTLS holds an unsent record, which must be sent first */
+    bool broken;                /* the session failed; reads and writes return NET_STREAM_END */
 };
 
 /* Listening. */
@@ -59,6 +59,7 @@ static int make_address(const char *host, uint16_t port, union neti_address *out
     return base_err_set(err, BASE_E_CONFIG, "listen on %s: not a numeric address", host);
 }
 
+/* Opens a non-blocking listening socket. Returns it in *out and its port in *port. */
 static int listen_on(const struct net_stream_server_config *config, int *out, uint16_t *port,
                      struct base_err *err)
 {
@@ -188,6 +189,7 @@ uint16_t net_stream_server_port(const struct net_stream_server *server)
 
 /* TLS. */
 
+/* Notifies the owner of decrypted data that GnuTLS has buffered (invariant 2). */
 static void on_pending(struct net_hook *hook)
 {
     struct net_stream *stream = BASE_CONTAINER(hook, struct net_stream_tls, hook)->stream;
@@ -195,6 +197,8 @@ static void on_pending(struct net_hook *hook)
         stream->ready(stream, NET_READABLE);
 }
 
+/* Creates the TLS session of a connection. Returns false on failure, after which stream->tls may be
+ * set. */
 static bool begin_tls(struct net_stream *stream)
 {
     struct net_stream_server *server = stream->server;
@@ -366,6 +370,7 @@ ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
     return n > 0 ? n : NET_STREAM_END;
 }
 
+/* Implements net_stream_write() for a TLS connection. */
 static ssize_t write_tls(struct net_stream_tls *tls, const struct iovec *pieces, int count)
 {
     size_t total = 0;

@@ -20,10 +20,10 @@ struct net_stream {
      * again. Reports the events requested with net_stream_want(), initially NET_READABLE. May close
      * the stream. */
     void (*ready)(struct net_stream *stream, int events);
-    uint8_t wanted;  /* enum net_event mask requested by the owner */
-    uint8_t watched; /* enum net_event mask registered with the loop */
-    bool undecided;  /* the first byte received will select plain or TLS */
-    bool handshaking;
+    uint8_t wanted;   /* enum net_event mask requested by the owner */
+    uint8_t watched;  /* enum net_event mask registered with the loop */
+    bool undecided;   /* the first byte received will select plain or TLS */
+    bool handshaking; /* the TLS handshake is in progress */
 };
 
 struct net_stream_peer {

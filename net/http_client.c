@@ -19,16 +19,18 @@ struct net_http_client {
     struct net_http_exchange *exchanges; /* in flight */
 };
 
+/* The libcurl state of one call in flight. */
 struct net_http_exchange {
     struct neti_transfer transfer;
     struct net_http_client *client;
     struct net_http_call *call;
     struct curl_slist *headers;
-    char message[CURL_ERROR_SIZE];
-    bool too_large;
+    char message[CURL_ERROR_SIZE]; /* libcurl's error buffer */
+    bool too_large;                /* the response body exceeded its limit or could not be stored */
     struct net_http_exchange *next, **prev;
 };
 
+/* A socket that the loop watches for libcurl. */
 struct watched {
     struct net_watch watch;
     struct net_http_client *client;
@@ -46,6 +48,7 @@ static void on_socket_ready(struct net_watch *watch, int events)
     reap(client);
 }
 
+/* libcurl's CURLMOPT_SOCKETFUNCTION. Starts, changes or stops watching a socket. */
 static int on_socket(CURL *easy, curl_socket_t fd, int what, void *ctx, void *socket_ctx)
 {
     (void)easy;
@@ -85,6 +88,7 @@ static void on_timer(struct net_timer *timer)
     reap(client);
 }
 
+/* libcurl's CURLMOPT_TIMERFUNCTION. Arms or disarms the client's timer. */
 static int on_timeout(CURLM *multi, long timeout_ms, void *ctx)
 {
     (void)multi;
@@ -227,6 +231,7 @@ static int fail_call(const struct net_http_call *call, int code, const char *why
     return base_err_set(err, code, "%s: %s", base_redact_url(call->url, url, sizeof url), why);
 }
 
+/* Converts libcurl's result to an error code, and describes a failure in call->error. */
 static int translate_result(struct net_http_exchange *x, CURLcode code)
 {
     struct net_http_call *call = x->call;
@@ -370,6 +375,7 @@ void net_http_client_free(struct net_http_client *client)
     free(client);
 }
 
+/* The state of net_http_fetch(). */
 struct fetch {
     struct net_http_call call;
     struct net_loop *loop;

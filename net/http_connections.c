@@ -50,6 +50,7 @@ static void unlist(struct neti_connections *all, struct neti_connection *c)
     c->listed = false;
 }
 
+/* Evicts a connection by shutting down its socket (invariant 3). */
 static void end(struct neti_connections *all, struct neti_connection *c)
 {
     unlist(all, c);
@@ -88,6 +89,8 @@ static void evict_idle(struct neti_connections *all)
         net_loop_arm(all->loop, &all->timer, next);
 }
 
+/* Appends the connection to its class's LRU list as just active, and evicts connections that are
+ * overdue. */
 static void list_last(struct neti_connections *all, struct neti_connection *c)
 {
     struct neti_connection_list *list = &all->lists[c->kind];

@@ -21,7 +21,10 @@
 
 #include "base/json.h"
 
-enum { STREAM_BLOCK_SIZE = 16384, CLOSING_MAX = 256 /* shut down but not yet closed */ };
+enum {
+    STREAM_BLOCK_SIZE = 16384,
+    CLOSING_MAX = 256 /* extra slots for connections that are shut down but not yet closed */
+};
 
 struct net_http_server {
     struct net_loop *loop;
@@ -39,7 +42,7 @@ struct net_http_server {
     char also_host[256];
     size_t bodies_bytes; /* memory held by the bodies of requests not yet dispatched */
     struct neti_connections connections;
-    bool leaving;
+    bool leaving; /* net_http_server_drain() has been called */
 };
 
 struct net_http_request {
@@ -48,22 +51,25 @@ struct net_http_request {
     const char *method;
     const char *path;
     struct base_buf body;
+    /* `overloaded`: there was no memory for the body. `limit_queried`: the `body_limit` callback
+     * has been called. */
     bool body_too_large, overloaded, limit_queried;
     size_t counted;      /* this request's share of the server's bodies_bytes */
     const char *refused; /* reason for rejection, or NULL; the body is discarded if set */
-    bool dispatched;
-    bool suspended;
-    unsigned status; /* 0 until there is a response */
+    bool dispatched;     /* the request is complete and was handled or rejected */
+    bool suspended;      /* libmicrohttpd has suspended the connection */
+    unsigned status;     /* 0 until there is a response */
     struct MHD_Response *response;
     uint64_t arrived_ns;
     /* State of a streaming response: */
     struct base_buf stream;
-    size_t stream_sent;
+    size_t stream_sent; /* bytes of `stream` already sent */
     bool streaming, stream_ended;
-    void (*gone)(void *ctx);
+    void (*gone)(void *ctx); /* called if the connection breaks before the stream ends */
     void *gone_ctx;
 };
 
+/* Lets libmicrohttpd process its ready connections, and arms the timer for its next timeout. */
 static void run_daemon(struct net_http_server *server)
 {
     MHD_UNSIGNED_LONG_LONG wait_ms;
@@ -113,6 +119,7 @@ static struct neti_tls_link *tls_link(struct MHD_Connection *connection)
     return own ? own->link : NULL;
 }
 
+/* libmicrohttpd callback for a connection that has opened or closed. */
 static void on_connection(void *ctx, struct MHD_Connection *connection, void **socket_context,
                           enum MHD_ConnectionNotificationCode what)
 {
@@ -182,8 +189,9 @@ static bool is_own_address(const struct net_http_server *server, const char *hos
            (net_address_is_loopback(server->host) && net_address_is_loopback(host));
 }
 
-/* A name in the listener's certificate is safe from DNS rebinding: the certificate does not cover
- * an attacker's name, and a browser sends no request until it has verified the name. */
+/* Returns true if the Host header `value` has this server's port and either its address or a name
+ * in its certificate. Such a name is safe from DNS rebinding: the certificate does not cover an
+ * attacker's name, and a browser sends no request until it has verified the name. */
 static bool host_is_ours(const struct net_http_request *request, const char *value)
 {
     const struct net_http_server *server = request->server;
@@ -195,8 +203,9 @@ static bool host_is_ours(const struct net_http_request *request, const char *val
     return is_own_address(server, host) || (link && neti_tls_covers_host(link, host));
 }
 
-/* The Origin must repeat the Host. It is not enough that it would be accepted as a Host, because a
- * wildcard certificate or a wildcard address also matches other machines. */
+/* Returns true if there is no Origin header or it repeats the Host. It is not enough that it would
+ * be accepted as a Host, because a wildcard certificate or a wildcard address also matches other
+ * machines. */
 static bool origin_is_ours(const struct net_http_request *request, const char *origin,
                            const char *host)
 {
@@ -207,6 +216,8 @@ static bool origin_is_ours(const struct net_http_request *request, const char *o
            strcasecmp(origin + strlen(scheme), host) == 0;
 }
 
+/* Returns the reason for rejecting the request (invariants 2 and 3), or NULL if it is
+ * acceptable. */
 static const char *refuse_reason(const struct net_http_request *request)
 {
     const char *host =
@@ -261,6 +272,7 @@ static enum MHD_Result begin_request(struct net_http_server *server,
     return MHD_YES;
 }
 
+/* Sets the request's share of the server's `bodies_bytes` to `bytes`. */
 static void count_body(struct net_http_request *request, size_t bytes)
 {
     struct net_http_server *server = request->server;
@@ -275,6 +287,7 @@ static void drop_body(struct net_http_request *request)
     count_body(request, 0);
 }
 
+/* Appends received bytes to the request's body. Discards the body if it exceeds a limit. */
 static void take_body(struct net_http_request *request, const char *data, size_t len)
 {
     const struct net_http_server_config *config = &request->server->config;
@@ -300,6 +313,7 @@ static void take_body(struct net_http_request *request, const char *data, size_t
         drop_body(request);
 }
 
+/* Passes a complete request to the handler, or responds with the error that was recorded for it. */
 static void dispatch_request(struct net_http_request *request)
 {
     struct base_err err = {0};
@@ -323,6 +337,8 @@ static void dispatch_request(struct net_http_request *request)
     }
 }
 
+/* libmicrohttpd's request callback. It is called for the headers, for each part of the body, at the
+ * end of the request, and again when a suspended connection resumes. */
 static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, const char *url,
                                  const char *method, const char *version, const char *data,
                                  size_t *len, void **state)
@@ -347,6 +363,7 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
     return MHD_YES;
 }
 
+/* libmicrohttpd callback for a request that has finished or was aborted. Frees the request. */
 static void on_completed(void *ctx, struct MHD_Connection *connection, void **state,
                          enum MHD_RequestTerminationCode how)
 {
@@ -601,6 +618,8 @@ static void resume(struct net_http_request *request)
     net_loop_at_end(request->server->loop, &request->server->hook);
 }
 
+/* Sets the response, with `caching` as its Cache-Control header, and resumes the connection.
+ * `response` is NULL if it could not be allocated. */
 static void set_cached_response(struct net_http_request *request, unsigned status,
                                 const char *content_type, const char *caching,
                                 struct MHD_Response *response)

@@ -32,10 +32,10 @@ struct net_loop {
     pthread_mutex_t lock; /* protects the task list */
     struct net_task *tasks, **tasks_end;
     struct epoll_event events[EVENTS_PER_ITERATION];
-    int event_count, event_at;
-    bool coarse; /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
-    uint64_t now_ns;
-    int accept_errno;
+    int event_count, event_at; /* number of `events`, and the next one to dispatch */
+    bool coarse;      /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution */
+    uint64_t now_ns;  /* monotonic time at the start of this iteration */
+    int accept_errno; /* the last failure of accept() for lack of resources, and its time */
     uint64_t accept_failed_ns;
 };
 
@@ -247,6 +247,8 @@ static void run_tasks(struct net_loop *loop)
     }
 }
 
+/* Calls the event's watch. An event without a watch is the wake-up descriptor, or belonged to a
+ * watch that has been removed. */
 static void run_event(struct net_loop *loop, const struct epoll_event *event)
 {
     if (!event->data.ptr) {

@@ -157,7 +157,7 @@ uint16_t net_http_server_port(const struct net_http_server *server);
 struct base_slice net_http_method(const struct net_http_request *request);
 /* Returns the path without the query string. */
 struct base_slice net_http_path(const struct net_http_request *request);
-/* Return a query parameter or a header. The slice's data is NULL if it is absent. */
+/* Return the value of a query parameter or a header. The slice's data is NULL if it is absent. */
 struct base_slice net_http_param(const struct net_http_request *request, const char *name);
 struct base_slice net_http_header(const struct net_http_request *request, const char *name);
 struct base_slice net_http_body(const struct net_http_request *request);
@@ -213,9 +213,9 @@ struct net_http_call {
     /* OK, UNAVAILABLE (could not connect, so nothing was sent), UNAUTHORIZED (TLS failure), CONFIG
      * (unusable TLS file), TIMEOUT, IO, LIMIT or NOMEM. */
     int rc;
-    unsigned status;
-    struct base_buf response_body; /* response body; the caller initializes and frees it */
-    struct base_err error;
+    unsigned status;                    /* HTTP status code */
+    struct base_buf response_body;      /* response body; the caller initializes and frees it */
+    struct base_err error;              /* describes `rc` if it is not OK */
     struct net_http_exchange *exchange; /* non-NULL while in flight */
 };
 struct net_http_client;
@@ -264,7 +264,7 @@ struct net_secrets {
 BASE_MUST int net_secrets_read(const char *path, struct net_secrets *out, struct base_err *err);
 /* File metadata for detecting changes. All fields are zero for a missing file. */
 struct net_stamp {
-    struct timespec changed;
+    struct timespec changed; /* inode change time (ctime) */
     off_t size;
     ino_t inode;
 };

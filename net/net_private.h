@@ -22,7 +22,8 @@ union neti_address {
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
 };
-/* Zero it and set the callbacks before neti_acceptor_start. Used on the loop's thread. */
+/* Accepts connections from a listening socket. The owner zeroes it and sets the callbacks before
+ * neti_acceptor_start(). It is used on the loop's thread. */
 struct neti_acceptor {
     /* Takes over `fd`, a non-blocking socket. May call neti_acceptor_stop. */
     void (*accepted)(struct neti_acceptor *acceptor, int fd, const union neti_address *from,
@@ -31,7 +32,7 @@ struct neti_acceptor {
     bool (*is_full)(struct neti_acceptor *acceptor);
     struct net_loop *loop; /* NULL unless it is listening */
     struct net_watch watch;
-    struct net_timer resume;
+    struct net_timer resume; /* ends a pause in accepting */
 };
 /* Takes over the non-blocking listening socket `fd`, also on failure. */
 BASE_MUST int neti_acceptor_start(struct neti_acceptor *acceptor, struct net_loop *loop, int fd,
@@ -45,10 +46,13 @@ void neti_loop_record_accept_error(struct net_loop *loop, int errnum);
 
 /* http_connections.c. */
 
+/* The tracking state of one HTTP connection. */
 struct neti_connection {
     struct neti_tls_link *link; /* NULL for a plain connection */
     struct neti_connection *prev, *next;
-    int fd, kind; /* enum net_http_kind */
+    int fd, kind; /* `kind` is an enum net_http_kind */
+    /* `listed`: it is in its class's LRU list, so no request is being handled. `ended`: its socket
+     * has been shut down and it no longer counts against the quota. */
     bool listed, ended;
     bool request_started;  /* a request has started to arrive */
     uint64_t since_ns;     /* time of the last activity: connect, body data or end of a request */
@@ -57,15 +61,18 @@ struct neti_connection {
 struct neti_connection_list {
     struct neti_connection *first, *last;
 };
+/* Tracks the connections of one HTTP server and enforces the quota of each connection class. */
 struct neti_connections {
     struct net_loop *loop;
+    /* evictable connections, longest idle first */
     struct neti_connection_list lists[NET_HTTP_KINDS];
+    /* open connections and quota of each class */
     unsigned counts[NET_HTTP_KINDS], places[NET_HTTP_KINDS];
-    uint64_t unauthenticated_ns;
-    struct net_timer timer;
+    uint64_t unauthenticated_ns; /* idle timeout of unauthenticated connections; 0: none */
+    struct net_timer timer;      /* fires at the next eviction */
 };
-/* Initializes the tracker with `places` connection slots in total. A value of 0 disables the limit
- * or the timeout, respectively. */
+/* Initializes the tracker with `places` connection slots in total. If `places` is 0, there is no
+ * limit. If `unauthenticated_timeout_s` is 0, there is no such timeout. */
 void neti_connections_init(struct neti_connections *all, struct net_loop *loop, unsigned places,
                            unsigned unauthenticated_timeout_s);
 void neti_connections_fini(struct neti_connections *all);

@@ -32,14 +32,15 @@ struct certificates {
 
 struct net_tls {
     char *files[FILES]; /* paths of the certificate, the key and the CA (which may be NULL) */
-    struct net_stamp stamps[FILES];
+    struct net_stamp stamps[FILES]; /* metadata of `files` when `current` was loaded */
     struct certificates *current;
-    struct base_err reload_error;
+    struct base_err reload_error; /* why the changed files could not be loaded */
 };
 
+/* The TLS state of one connection. */
 struct neti_tls_link {
     struct certificates *certificates;
-    bool checked, certified;
+    bool checked, certified; /* the client's certificate has been checked, and the result */
 };
 
 /* Loading the files. */
@@ -205,6 +206,7 @@ static int read_chain(struct certificates *c, const char *path, struct base_err 
     return BASE_OK;
 }
 
+/* Loads the private key and checks that it matches the chain's first certificate. */
 static int read_key(struct certificates *c, const char *path, const char *chain_path,
                     struct base_err *err)
 {
@@ -278,6 +280,7 @@ static int read_files(const struct net_tls *tls, struct certificates **out, stru
     return rc;
 }
 
+/* Stores the files' current metadata in `stamps`. Returns true if it differs from tls->stamps. */
 static bool stamp_files(const struct net_tls *tls, struct net_stamp stamps[FILES])
 {
     bool changed = false;
@@ -400,6 +403,7 @@ bool neti_tls_covers_host(const struct neti_tls_link *link, const char *host)
     return covers;
 }
 
+/* Returns true if the connection's CA verifies the certificate chain that the client presented. */
 static bool verify(struct neti_tls_link *link, gnutls_session_t session)
 {
     gnutls_x509_crt_t chain[CHAIN_LEN_MAX];

@@ -27,6 +27,7 @@ static void base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
     out[NET_TOKEN_LEN] = 0;
 }
 
+/* Atomically replaces `path` with a file of mode 0600 that contains `text`. */
 static int write_private(const char *path, const char *text, struct base_err *err)
 {
     char temporary[PATH_LEN_MAX];
@@ -88,6 +89,7 @@ int net_token_read(const char *path, char token[NET_TOKEN_LEN + 1], struct base_
     return BASE_OK;
 }
 
+/* Validates one line of a secret file and adds it to `out`. */
 static int take_secret(const char *path, const char *line, size_t len, struct net_secrets *out,
                        struct base_err *err)
 {

@@ -34,7 +34,8 @@ static const char *trim_entry(char *line)
     return start;
 }
 
-/* Returns true if `matches` does for any entry. A missing or unreadable list has no entries. */
+/* Returns true if `matches` returns true for any entry. A missing or unreadable list has no
+ * entries. */
 static bool find_entry(bool (*matches)(const char *entry, const void *wanted), const void *wanted)
 {
     FILE *list = open_list();
@@ -63,6 +64,7 @@ static bool matches_host(const char *entry, const void *host)
     return strcasecmp(entry, host) == 0;
 }
 
+/* Parses `entry` into `listed`. Returns true if it is a URL that covers `wanted`. */
 static bool parse_covering(const char *entry, const struct node_location *wanted,
                            struct node_location *listed)
 {

@@ -73,8 +73,8 @@ void node_session_on_interrupt(struct node_session *session, bool (*interrupted)
 /* Sets the callback that node_prepare_write() calls first. An error from it rejects the write. */
 void node_session_on_write(struct node_session *session,
                            int (*check)(void *ctx, struct base_err *err), void *ctx);
-/* Checks that the session may write, then does what node_enable_writes does. Statements of CQL and
- * schema changes call this themselves. */
+/* Checks that the session may write, then calls node_enable_writes(). CQL statements and schema
+ * changes call this themselves. */
 BASE_MUST int node_prepare_write(struct node_session *session, struct base_err *err);
 /* Turns a node that has only been reading its directory into one that can write to it; does nothing
  * on other nodes. Call it before taking the timestamp of a write. It may block while it opens the
@@ -93,10 +93,10 @@ struct base_schema *node_schema(struct node *node);
 /* Returns the current schema epoch. This is a cheap way to detect a schema change. */
 uint64_t node_schema_epoch(struct node *node);
 /* Ensures that a clustered node's snapshot includes every schema change that has been acknowledged
- * to its client. Queries a contact point only if the node's lease has expired or `force` is set,
- * and blocks for three seconds at most. If no contact point responds, it returns BASE_OK and leaves
- * it to the statement to report the outage. Does nothing on other nodes. The only error is
- * INTERRUPTED. */
+ * to its client. Queries a contact point only if the node's lease on its schema has expired or
+ * `force` is set, and blocks for three seconds at most. If no contact point responds, it returns
+ * BASE_OK and leaves it to the statement to report the outage. Does nothing on other nodes. The
+ * only error is INTERRUPTED. */
 BASE_MUST int node_refresh_schema(struct node_session *session, bool force, struct base_err *err);
 /* Executes one CQL statement of any kind, without bound values. `result` receives the rows as a
  * JSON array of objects, or one line of text such as "created table lab.readings". */
@@ -193,11 +193,11 @@ void node_random(void *out, size_t len);
  * A write that would make the commit fail is rejected at once: with LIMIT if it exceeds a limit of
  * the backend or the available memory, with UNAVAILABLE if too few replicas are alive. This aborts
  * a logged transaction: further writes and node_txn_apply() return the same code until
- * node_txn_end(). A first write that comes with what->bytes is assumed to be an autocommit
+ * node_txn_end(). A first write that comes with spec->bytes is assumed to be an autocommit
  * statement, and is checked only together with the next one. */
 /* Begins a transaction. Does nothing if one is already open. */
 BASE_MUST int node_txn_begin(struct node_session *session, struct base_err *err);
-/* Appends what->mutations to the open transaction, or applies them if there is none. `table` is
+/* Appends spec->mutations to the open transaction, or applies them if there is none. `table` is
  * used for error messages and to determine durability.
  *
  * A conditional write (lightweight transaction, LWT) consists of one mutation. If its condition is
@@ -231,14 +231,17 @@ void node_txn_savepoint_release(struct node_session *session, int level);
  * the latest savepoint below it, or to the start of the transaction. */
 void node_txn_rollback_to(struct node_session *session, int level);
 /* Serializable reads. The session records what it reads from transactional tables, and validates
- * the record with each further read and at commit. These return CONFLICT if a row has changed.
+ * the record with each further read and at commit. That read or commit returns CONFLICT if a row
+ * has changed.
  *
- * `prepare` is called, on the caller's thread, before every access to a transactional table by any
- * route. It should call the next two functions as needed. Its error refuses the access. */
+ * This function sets `prepare`, which is called on the caller's thread before every access to a
+ * transactional table. It should call the next two functions as needed. If it returns an error, the
+ * access fails. */
 void node_session_on_transactional_access(struct node_session *session,
                                           int (*prepare)(void *ctx, bool writes,
                                                          struct base_err *err),
                                           void *ctx);
+/* Selects which reads of transactional tables must observe the same moment. */
 void node_txn_set_read_scope(struct node_session *session, enum node_read_scope scope);
 /* Discards the recorded reads when their transaction or statement ends. node_txn_end() does so
  * too. */
@@ -266,7 +269,7 @@ BASE_MUST int node_admin(struct node *node, const char *command, const char *con
 /* Returns the help of the i-th command in order of name, or NULL past the last one. */
 const struct node_command_help *node_admin_command(size_t i);
 /* Returns true if the command modifies the node. Over HTTP such a command requires POST and the
- * token. */
+ * node's authentication token. */
 bool node_admin_changes_state(const char *command);
 /* Appends the addresses of the replicas of `token` in a keyspace of `schema` as a JSON array,
  * starting with the nearest on the ring. */

@@ -18,7 +18,7 @@ struct daemon {
     struct node *node;
     struct net_loop *loop;
     struct net_watch signals;
-    struct net_task ready;
+    struct net_task ready; /* posted to the main thread when the node first becomes a member */
     bool is_stopping;
     bool was_ready; /* accessed only on the cluster thread */
 };
@@ -56,7 +56,8 @@ static void on_ready(struct net_task *task)
         nodei_notify_supervisor("READY=1\nSTATUS=serving");
 }
 
-/* Handles a change of the node's membership stage. Runs on the cluster thread. */
+/* Handles a change of the node's membership state (joining, member, rejected or left). Runs on the
+ * cluster thread. */
 static void on_stage(void *ctx, int stage)
 {
     struct daemon *d = ctx;

@@ -1,6 +1,8 @@
-/* fork() handling for open nodes. A child has a copy of the owner's memory but none of its threads,
- * and the parent still owns the directory. The child therefore continues as a process attached to
- * the owner. It keeps its sessions and connects on its first request.
+/* fork() handling for open nodes. The owner is the process that holds the data directory's lock and
+ * runs the store; an attached process sends its requests to the owner. A child has a copy of the
+ * owner's memory but none of its threads, and the parent still owns the directory. The child
+ * therefore continues as an attached process. It keeps its sessions and connects on its first
+ * request.
  *
  * Invariants:
  *  1. The data that the fork handlers traverse does not change during the fork, because its locks
@@ -8,8 +10,9 @@
  *  2. The child frees, closes and writes none of the owner's resources, except that it closes its
  *     copies of the sockets and the directory lock, which would otherwise outlive the parent. The
  *     rest stays allocated and unused.
- *  3. A read that was open cannot continue (see `age`). A transaction can, because its writes are
- *     buffered in the session. They already have timestamps, so applying them twice is harmless. */
+ *  3. A read that was open cannot continue, which it detects because `age` has been incremented. A
+ *     transaction can, because its writes are buffered in the session. They already have
+ *     timestamps, so applying them twice is harmless. */
 #include "base/bytes.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -98,6 +101,7 @@ static void reset_sessions(struct node *node)
     }
 }
 
+/* Abandons the parent's store, catalog, executor and cluster without freeing them (invariant 2). */
 static void reset_in_child(struct node *node)
 {
     nodei_dirlock_close_inherited(node->lock_fd);

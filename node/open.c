@@ -42,9 +42,10 @@
 static const char *const our_names[] = {"LOCK",  "catalog",      "store",
                                         "token", "ringlet.yaml", "socket"};
 
+/* The result of listing a directory that is to become a data directory. */
 struct contents {
-    bool has_foreign, is_ours;
-    char foreign[64];
+    bool has_foreign, is_ours; /* it has an unknown entry; it has a LOCK file */
+    char foreign[64];          /* name of the first unknown entry */
 };
 
 static int classify_entry(void *ctx, const char *name)
@@ -122,6 +123,7 @@ void nodei_remove_directory(struct node *node)
                   node->dir);
 }
 
+/* Initializes the node's file system, clocks, random numbers, CQL limits and locks. */
 static void init_parts(struct node *node)
 {
     node->fs = node_posix_fs();
@@ -170,6 +172,8 @@ static int start_coordinator_only(struct node *node, struct base_err *err)
 
 static void stop(struct node *node);
 
+/* Starts the node as a coordinator-only node, or as the directory's owner, a process attached to
+ * the owner, or a read-only process. Releases everything on failure. */
 static int start(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     init_parts(node);

@@ -1,8 +1,9 @@
 /* Ownership of a data directory. The owner holds the lock and has the catalog, identity, store and
- * schema open. The first process to open the directory becomes the owner, and later ones send it
- * their requests (node/ipc/). When the owner exits, the next process that needs it takes over. A
- * daemon must own its directory, so an owner that can work as an attached process yields to it. A
- * reader never becomes the owner (docs/decisions/0041).
+ * schema open. The first process to open the directory becomes the owner, and later ones attach to
+ * it, that is, send it their requests (node/ipc/). When the owner exits, the next process that
+ * needs it takes over. A daemon must own its directory, so an owner that can work as an attached
+ * process yields to it. A reader, which is a process that only reads the directory, never becomes
+ * the owner (docs/decisions/0041).
  *
  * Invariants:
  *  1. The catalog and the store are not modified before the lock is held, and the lock is released
@@ -10,9 +11,9 @@
  *  2. Every start has a new generation number, which is durable before any request is served.
  *  3. The order of closing is: store (which needs the executor to flush), executor, timestamps,
  *     catalog, lock.
- *  4. The store is given up only while no session is inside it (node/core/store_guard.c) and no
- *     nodetool command is running (owner_lock). A session that enters checks that this process
- *     still owns the store. */
+ *  4. The store is given up only while no session is using it (node/core/store_guard.c) and no
+ *     nodetool command is running (owner_lock). A session that begins to use it checks that this
+ *     process still owns the store. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -157,8 +158,9 @@ static int check_standalone(struct node *node, struct base_err *err)
         node->identity.cluster_name, members);
 }
 
-/* Replays the commit log. A corrupt log is salvaged without the operator's consent only if other
- * members may have the lost data. */
+/* Replays the commit log. If it is corrupt, its readable records are kept and the rest is lost only
+ * if commitlog_salvage is set or other members may have the lost data. Otherwise the start
+ * fails. */
 static int replay_log(struct node *node, struct base_err *err)
 {
     struct ring_state *ring = NULL;
@@ -216,7 +218,8 @@ static int close_store(struct node *node)
         return BASE_OK;
     bool flushed = node->temporary || flush_unlogged(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
-    pthread_mutex_lock(&node->ddl_mutex); /* keeps truncation_job away from the store */
+    /* keeps the truncation job from using the store while it closes */
+    pthread_mutex_lock(&node->ddl_mutex);
     int rc = lsm_close(node->store, node->temporary ? UINT64_MAX : CLOSE_FLUSH_OVER_BYTES, &err);
     if (rc != BASE_E_BUSY)
         atomic_store(&node->has_unfinished_truncation, false); /* the next owner finishes it */
@@ -262,8 +265,9 @@ void nodei_disown(struct node *node)
 
 /* Acquiring ownership. */
 
-/* When this process runs as another user than the directory's owner, creates the directories and
- * the files of LMDB ahead of the libraries that would create them with the wrong owner. */
+/* If this process runs as a different user from the one who owns the directory, creates the
+ * subdirectories and LMDB's files in advance. The libraries would otherwise create them with the
+ * wrong file owner. */
 static int create_for_directory_owner(struct node *node, struct base_err *err)
 {
     static const char *const dirs[] = {"catalog", "store", "store/sst", "store/commitlog"};
@@ -363,6 +367,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     return BASE_OK;
 }
 
+/* Sleeps for *poll_us, and then increases it up to OWNER_POLL_MAX_US. */
 static void pause_polling(unsigned *poll_us)
 {
     usleep(*poll_us);
@@ -450,7 +455,8 @@ int nodei_choose_access(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
-/* Attaches to the owner if there is one that serves this process, and otherwise to the files. */
+/* Attaches to the owner if there is one that serves this process. Otherwise reads the store's files
+ * directly. */
 static int attach_as_reader(struct node *node, struct base_err *err)
 {
     const uint64_t deadline = base_clock_mono(node->clock).ns + OWNER_WAIT_NS;

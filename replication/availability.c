@@ -29,6 +29,7 @@ static bool all_ranges_available(const struct repl *repl, const struct repli_nee
     return true;
 }
 
+/* Returns UNAVAILABLE if too few replicas of the token are alive, and sets `check->all_ranges`. */
 static int check_replicas(struct repl *repl, struct repl_availability *check)
 {
     const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, check->keyspace);
@@ -45,6 +46,8 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
     return rc;
 }
 
+/* Returns true while a coordinator-only node is fetching the members' liveness again. Sets
+ * *since_ns to the current time if it is 0. */
 static bool await_liveness(struct repl *repl, uint64_t *since_ns)
 {
     if (*since_ns == 0)

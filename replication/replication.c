@@ -20,7 +20,8 @@
 #include "ring/ring.h"
 
 #define DEFAULT_MS(n) ((uint64_t)(n)*1000000u)
-#define BEHIND_MAX 4096 /* limit on requests that wait in `behind`; more fail with OVERLOADED */
+/* limit on deferred requests (see must_wait()); more fail with OVERLOADED */
+#define BEHIND_MAX 4096
 
 static const char unknown_text[] =
     "the message contains item %u, which this node does not support; upgrade this node";
@@ -161,9 +162,11 @@ static bool waits_for_epoch(uint8_t verb)
     return verb >= BASE_COUNT(verbs) || verbs[verb].waits;
 }
 
-/* Returns whether the request must wait in `behind` until this node has caught up: with the
- * sender, or with the cluster if it is a client's write that could be acknowledged and lost. An
- * ECHO confirms a schema change, so it also waits until the leases for earlier epochs expire. */
+/* Returns whether the request must be deferred until this node has caught up with the metadata log:
+ * with the sender's epoch, or with the cluster's if it is a client's write that could be
+ * acknowledged and lost. An ECHO confirms a schema change, so it also waits until the schema leases
+ * for earlier epochs expire. A lease lets another node rely on its schema for a while without
+ * asking. */
 static bool must_wait(struct repl *repl, const struct repl_inbound *in)
 {
     const uint8_t verb = in->message.verb;
@@ -179,11 +182,13 @@ static bool must_wait(struct repl *repl, const struct repl_inbound *in)
            !repli_gossip_allows_writes(repl);
 }
 
+/* Arms the timer for the earliest time at which a deferred request expires or must be checked
+ * again. */
 static void arm_behind(struct repl *repl)
 {
     uint64_t first = UINT64_MAX;
     for (const struct repl_inbound *in = repl->behind; in; in = in->next) {
-        /* A request that is not ahead of this node polls the other conditions of must_wait. */
+        /* A request that is not ahead of this node polls the other conditions of must_wait(). */
         const uint64_t due_ns = in->message.epoch > repl_epoch(repl)
                                     ? in->deadline_ns
                                     : repli_now(repl) + REPLI_CATCH_UP_POLL_NS;

@@ -3,16 +3,20 @@
  *
  * A `struct repl` belongs to one thread. Every function here must be called from that thread, and
  * none blocks. The module opens no socket, starts no thread and reads no clock except through the
- * ports in replication/core/ports.h. The ports have two implementations: node/cluster/cluster.c
- * (sockets, disk, threads) and tests/sim/cluster_world.c (a simulation driven by one seed).
+ * ports (injected interfaces) in replication/core/ports.h, which its owner supplies. The ports have
+ * two implementations: node/cluster/cluster.c (sockets, disk, threads) and
+ * tests/sim/cluster_world.c (a simulation driven by one seed).
  *
  * A port call returns DONE or PENDING. After DONE the result is already in the operation, and
  * `done` is not called. After PENDING, `done` is called later on the same thread, never from inside
  * the call.
  *
- * A coordinator-only node is a `struct repl` whose configuration names contacts and whose store
- * port is NULL. It runs the same coordinator, but takes the ring, the schema and liveness from a
- * contact. */
+ * A coordinator-only node is a `struct repl` whose configuration names contacts (members that it
+ * connects to) and whose store port is NULL. It runs the same coordinator, but takes the ring, the
+ * schema and liveness from a contact.
+ *
+ * Schema and membership changes are entries of the replicated metadata log. An epoch is the number
+ * of such an entry. */
 #ifndef REPLICATION_REPLICATION_H
 #define REPLICATION_REPLICATION_H
 
@@ -106,8 +110,9 @@ void repl_on_undelivered(struct repl *repl, uint64_t id);
  * The request may have been executed, and the peer may be alive. Has no effect if the reply has
  * already arrived. */
 void repl_on_unanswered(struct repl *repl, uint64_t id);
-/* Reports that the store's list of fences has changed. One call may cover several changes. Must not
- * be called before repl_start(), which reads the list itself. */
+/* Reports that the store's list of fences (key ranges in which it may have lost data) has changed.
+ * One call may cover several changes. Must not be called before repl_start(), which reads the list
+ * itself. */
 void repl_on_fences(struct repl *repl);
 
 /* Seeds that are host names. The transport connects to one address of a name, which may be the
@@ -121,6 +126,7 @@ void repl_set_resolved_seeds(struct repl *repl, const struct base_slice *address
 
 /* Current state. */
 
+/* These return the node's lifecycle state, such as JOINING, and a description of it. */
 enum repl_stage repl_stage(const struct repl *repl);
 const char *repl_stage_text(const struct repl *repl);
 struct base_schema *repl_schema(const struct repl *repl); /* borrowed */
@@ -184,9 +190,9 @@ struct repl_availability {
     /* Set by the caller: */
     struct base_slice keyspace;
     int64_t token;
-    int consistency; /* a write's level, or SERIAL for a transaction */
-    bool check_all_ranges;
-    uint64_t since_ns; /* 0 at first; keep it when the check is repeated for liveness_pending */
+    int consistency;       /* a write's level, or SERIAL for a transaction */
+    bool check_all_ranges; /* also check every other token range of the keyspace */
+    uint64_t since_ns;     /* 0 at first; keep it when the check is repeated for liveness_pending */
     /* Results: */
     struct repl_outcome outcome; /* the error with which the write would be rejected, or BASE_OK */
     bool all_ranges;             /* check_all_ranges was set, and every token range passes too */
@@ -209,8 +215,9 @@ struct repl_schema_check {
     bool pending;        /* a contact is being queried or the schema fetched; call again */
     uint64_t recheck_ns; /* if not pending: statements that begin before this need no check */
 };
-/* Checks that this node has every schema change that returned before since_ns, and
- * renews its lease as needed. Does not block. The check also ends if no contact responds. */
+/* Checks that this node has every schema change that returned before since_ns, and renews its
+ * schema lease (the period in which it may rely on its schema without asking) as needed. Does not
+ * block. The check also ends if no contact responds. */
 void repl_check_schema(struct repl *repl, struct repl_schema_check *check);
 
 void repl_read_start(struct repl *repl, struct repl_read *read);

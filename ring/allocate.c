@@ -33,7 +33,7 @@ enum {
     WORK_MAX = 6000000, /* budget of ring walk steps for scoring all tokens */
     SCORED_MAX = 2048,  /* most ranges scored per token */
     EDGE = 4,           /* a token is at least 1/EDGE of its range's width away from both ends */
-    UNIT_SHIFT = 24,
+    UNIT_SHIFT = 24,    /* a load unit is 2^UNIT_SHIFT tokens */
 };
 #define WHOLE (INT64_C(1) << (64 - UNIT_SHIFT)) /* the whole ring, in load units */
 
@@ -41,10 +41,13 @@ struct list { /* a range's replicas */
     uint16_t members[RF_MAX];
     uint16_t count;
 };
+/* The working state of one allocation. An entry is a token of the data centre's ring; `tokens`,
+ * `owners` and `lists` have one element per entry. A walk follows the ring from an entry to find
+ * the replicas of its range. */
 struct alloc {
     size_t entry_count;
-    int64_t *tokens; /* the data centre's ring, ascending */
-    uint16_t *owners;
+    int64_t *tokens;        /* the data centre's ring, ascending */
+    uint16_t *owners;       /* the member that has each token */
     struct list *lists;     /* replicas of the range that ends at each token */
     size_t member_count;    /* members of the data centre; the new member is the last */
     uint16_t *racks;        /* rack number per member */
@@ -52,6 +55,7 @@ struct alloc {
     uint64_t weight;        /* total number of tokens */
     int64_t *loads, *owned; /* per member: replicated load and primary ownership */
     int64_t *delta;         /* per member: load change of the current candidate, else 0 */
+    /* the number of the last walk that chose each member and each rack */
     uint64_t *member_seen, *rack_seen;
     uint64_t number; /* sequence number of the current walk */
     unsigned rf, rack_count;
@@ -60,8 +64,9 @@ struct alloc {
     bool placed;            /* the new member has a token */
     /* The new member's tokens so far, including the candidate. Its target load scales with this. */
     uint32_t chosen;
-    uint64_t work;
+    uint64_t work; /* ring walk steps taken so far */
 };
+/* A possible position for the next token. */
 struct candidate {
     size_t entry;    /* the token splits the range that ends at this entry */
     uint64_t offset; /* distance from the start of the range */
@@ -70,6 +75,8 @@ struct candidate {
 
 /* Ring walks. */
 
+/* Appends `member` to `list`, unless the current walk has chosen it already, or has used its rack
+ * and *repeats, the number of rack repeats still allowed, is not positive. */
 static void add_replica(struct alloc *a, uint16_t member, int *repeats, struct list *list)
 {
     uint64_t *rack_seen = &a->rack_seen[a->racks[member]];
@@ -114,6 +121,7 @@ static bool list_contains(const struct list *list, uint16_t member)
     return false;
 }
 
+/* Returns the number of tokens in the range that ends at `entry`. */
 static uint64_t width(const struct alloc *a, size_t entry)
 {
     uint64_t distance =
@@ -142,6 +150,7 @@ static int64_t excess(const struct alloc *a, uint16_t member)
     return a->loads[member] + a->delta[member] - target_load(a, member, a->replica_count);
 }
 
+/* Returns the member's primary ownership minus its target. */
 static int64_t excess_owned(const struct alloc *a, uint16_t member)
 {
     return a->owned[member] - target_load(a, member, 1);
@@ -153,6 +162,8 @@ struct score { /* the members whose load a candidate changes, and its cost */
     __int128 cost;
 };
 
+/* Tentatively adds `by` to the member's load, and adds the resulting change in its squared
+ * deviation to the cost. */
 static void add_load_delta(struct alloc *a, struct score *j, uint16_t member, int64_t by)
 {
     __int128 before = excess(a, member);
@@ -209,7 +220,7 @@ static struct candidate score_range(struct alloc *a, size_t entry)
         slope += excess_owned(a, new_member) - excess_owned(a, owner);
     }
     int64_t whole = units(width(a, entry));
-    square += 2; /* the two parts of the split range: x² + (whole - x)² */
+    square += 2; /* the two parts of the split range: x² + (`whole` - x)² */
     slope -= whole;
     int64_t x = (int64_t)(-slope / square);
     x = x < whole / EDGE ? whole / EDGE : x > whole - whole / EDGE ? whole - whole / EDGE : x;
@@ -221,6 +232,7 @@ static struct candidate score_range(struct alloc *a, size_t entry)
 
 /* Placing tokens. */
 
+/* Replaces the replicas of the range that ends at `entry`, and moves its load to the new ones. */
 static void list_replace(struct alloc *a, size_t entry, const struct list *list)
 {
     int64_t w = units(width(a, entry));
@@ -302,6 +314,8 @@ static size_t spread_step(size_t count)
     }
 }
 
+/* Scores a sample of the ranges, within about `work_max` walk steps, and inserts the new member's
+ * token number `index` at the cheapest unused position. */
 static void choose_token(struct alloc *a, const struct ring_state *state, size_t index,
                          uint64_t work_max)
 {
@@ -467,6 +481,8 @@ static void allocate_first(const struct ring_state *state, size_t count, int64_t
     }
 }
 
+/* Allocates `count` tokens for a new member of a data centre that already has `members` members
+ * with `entries` tokens in total. Returns NOMEM on failure. */
 static int allocate_next(const struct ring_state *state, struct base_slice dc,
                          struct base_slice rack, size_t members, size_t entries, size_t count,
                          unsigned rf, int64_t *tokens)

@@ -1,5 +1,10 @@
 /* Topology changes: encoding (docs/formats/catalog.md), validation, and application to a snapshot.
  *
+ * A voter is a member that acts as a Paxos acceptor of the metadata log. A `gone` member has left
+ * and the cluster does not wait for its data. An `excluded` member is excluded from repair and must
+ * stream its data again. A snapshot's `fence` is the last epoch at which a read set or write set
+ * changed.
+ *
  * Invariants:
  *  1. A decoded change is well-formed. ring_state_apply() decides whether it is valid for a given
  *     state.
@@ -14,7 +19,10 @@
 
 enum { VERSION = 2, VERSION_WITHOUT_VERSIONS = 1, KINDS = RING_CHANGE_REBUILD + 1 };
 
-/* The fields that each kind of change carries in addition to the host id. */
+/* The fields that each kind of change carries in addition to the host id. In order, the flags stand
+ * for: address, data centre, rack and version; tokens; cluster id and name; the id of the replaced
+ * member or voter; token ranges; the repair's start time and epoch; the lost hosts and the new
+ * epoch of a quorum recovery. */
 enum { PLACE = 1, TOKENS = 2, CLUSTER = 4, OTHER = 8, SPANS = 16, REPAIR = 32, LOST = 128 };
 static const uint8_t parts_of[KINDS] = {
     [RING_CHANGE_FORM] = CLUSTER | PLACE | TOKENS,
@@ -34,6 +42,8 @@ static bool is_kind(unsigned kind)
                             kind == RING_CHANGE_REMOVE || ringi_is_exclusion(kind));
 }
 
+/* Returns true if there are 1 to RING_SPANS_MAX non-empty token ranges, sorted by keyspace and
+ * token, without overlaps. */
 static bool spans_valid(const struct ring_change *c)
 {
     if (c->span_count == 0 || c->span_count > RING_SPANS_MAX)
@@ -234,6 +244,7 @@ static int may_form(const struct ring_state *state, struct base_err *err)
                               BASE_SLICE_ARG(state->cluster_name));
 }
 
+/* Returns EXISTS if a member other than the one with index `member` has `address`. */
 static int address_is_free(const struct ring_state *state, struct base_slice address, int member,
                            struct base_err *err)
 {
@@ -257,6 +268,7 @@ static int find_member(const struct ring_state *state, struct base_uuid host_id,
     return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member", text);
 }
 
+/* Returns the message version of the change's host. A change without one implies version 1. */
 static uint8_t version_of(const struct ring_change *c)
 {
     return c->version ? c->version : 1;
@@ -393,6 +405,8 @@ static int may_exclude(const struct ring_state *state, const struct ring_change 
                 : BASE_OK;
 }
 
+/* Checks that `other` is a voter, and that the member to replace it is NORMAL and not yet a
+ * voter. */
 static int may_vote(const struct ring_state *state, const struct ring_change *c,
                     struct base_err *err)
 {
@@ -410,6 +424,7 @@ static int may_vote(const struct ring_state *state, const struct ring_change *c,
     return BASE_OK;
 }
 
+/* Checks that the change is well-formed and that its preconditions hold in `state`. */
 static int may_apply(const struct ring_state *state, const struct ring_change *c,
                      struct base_err *err)
 {
@@ -492,6 +507,8 @@ static void set_member_normal(struct ring_state *next, struct ring_member *m)
     m->excluded = false;
 }
 
+/* Applies the change to the existing member that it concerns, which for REPLACE is the replaced
+ * one. */
 static void edit_members(struct ring_state *next, const struct ring_change *c)
 {
     int at = ring_member_find(next, c->kind == RING_CHANGE_REPLACE ? c->other : c->host_id);
@@ -548,6 +565,7 @@ static void mark_members(const struct ring_set *set, bool *marks)
         marks[set->members[i]] = true;
 }
 
+/* Renumbers the members of `set` in place: index i becomes map[i]. */
 static void remap(const struct ring_set *set, const uint16_t *map)
 {
     uint16_t *members = (uint16_t *)set->members;
@@ -647,6 +665,8 @@ static int update_member_states(struct ring_state *next)
     return rc;
 }
 
+/* Builds the members, ring and pending ranges of step->next. `new_member` is added unless it is
+ * NULL. Fills `map` with the new index of each old member. */
 static int fill_snapshot(struct ringi_step *step, const struct ring_member *new_member,
                          uint16_t *map)
 {
@@ -675,6 +695,7 @@ static int fill_snapshot(struct ringi_step *step, const struct ring_member *new_
     return update_member_states(next);
 }
 
+/* Sets *out to the snapshot at `epoch` that results from `step`, with one reference. */
 static int make_snapshot(struct ringi_step *step, const struct ring_member *new_member,
                          uint64_t epoch, struct ring_state **out, struct base_err *err)
 {

@@ -37,11 +37,13 @@ enum ring_member_state {
 struct ring_member {
     struct base_uuid host_id;
     enum ring_member_state state;
-    /* LEAVING only: the cluster does not wait for data that it stores for other members */
+    /* Set on a LEAVING member that was removed or replaced, or that left while still JOINING. The
+     * cluster does not wait for the data that it stores for other members. */
     bool gone;
     bool voter; /* an acceptor for the next metadata log entry */
-    /* Set on a JOINING member that was excluded from repair while it was down. At each start, its
-     * data in the ranges that it still has to stream counts as stale. */
+    /* Set on a JOINING member that was excluded from repair while it was down, so that the others
+     * could purge tombstones without it (RING_CHANGE_LEAVE_OUT). At each start, its data in the
+     * ranges that it still has to stream counts as stale. */
     bool excluded;
     struct base_slice address; /* HOST:PORT of its HTTP listener */
     struct base_slice dc, rack;
@@ -56,8 +58,8 @@ struct ring_member {
 };
 
 struct ring_state {
-    struct base_arena arena;
-    uint64_t epoch; /* epoch of the last applied log entry; 0 if there is no cluster yet */
+    struct base_arena arena; /* owns all arrays and strings of the snapshot */
+    uint64_t epoch;          /* epoch of the last applied log entry; 0 if there is no cluster yet */
     struct base_uuid cluster_id; /* chosen at random when the cluster is formed */
     struct base_slice cluster_name;
     const struct ring_member *members; /* ascending by host id */
@@ -114,6 +116,7 @@ uint32_t ring_hash_entry(struct base_slice entry);
  * on failure. */
 BASE_MUST int ring_history_extend(const struct ring_state *before, struct base_slice entry,
                                   bool shared, struct ring_state *after);
+/* Returns the number of members that are acceptors of the metadata log. */
 size_t ring_voter_count(const struct ring_state *state);
 /* Returns the cluster version: the lowest version of any member that is not `gone`, or 0 if there
  * are no members. It never decreases, because nodes with a lower version are not admitted. */
@@ -217,9 +220,9 @@ enum ring_change_kind {
      * keeps its tokens and streams all its data again when it returns. Rejected with BUSY if it
      * shares ranges with another excluded member, or is the only source of a pending range. */
     RING_CHANGE_LEAVE_OUT = 14,
-    /* Like LEAVE_OUT, but proposed by the member itself because its data is too old to be served.
-     * It is accepted even if another replica of the same ranges is excluded, since their data is
-     * unusable. */
+    /* Like RING_CHANGE_LEAVE_OUT, but proposed by the member itself because its data is too old to
+     * be served. It is accepted even if another replica of the same ranges is excluded, since their
+     * data is unusable. */
     RING_CHANGE_REBUILD = 15,
 };
 #define RING_LOST_MAX (RING_MEMBERS_MAX - 1)
@@ -237,7 +240,7 @@ struct ring_change {
     const int64_t *tokens;               /* FORM, JOIN: ascending, not yet in use */
     size_t token_count;
     struct base_uuid other;        /* REPLACE, VOTER */
-    const struct ring_span *spans; /* READY, SETTLED: by keyspace, then ascending, no overlaps */
+    const struct ring_span *spans; /* READY, FINALIZED: by keyspace, then ascending, no overlaps */
     size_t span_count;
     int64_t repaired_s; /* REPAIRED */
     /* REPAIRED: the epoch at which the repair began. RECOVER: the epoch of the new snapshot. */
@@ -245,18 +248,20 @@ struct ring_change {
     const struct base_uuid *hosts; /* RECOVER: ascending */
     size_t host_count;
 };
-/* Each quorum recovery starts a new group, numbered in the high bits of the epoch. All epochs of
- * the new group are higher than any that the old group can reach, so a node that remains in the old
- * group is behind every node of the new one. Random branch bits keep apart the epochs of two groups
- * that were recovered from the same one by mistake. */
+/* Each quorum recovery starts a new group, that is, a new incarnation of the metadata log. An epoch
+ * consists of the group number (from bit RING_GROUP_SHIFT up), a random branch number (from bit
+ * RING_BRANCH_SHIFT up) and a counter. All epochs of the new group are higher than any that the old
+ * group can reach, so a node that remains in the old group is behind every node of the new one. The
+ * branch number keeps apart the epochs of two groups that were recovered from the same one by
+ * mistake. */
 enum { RING_GROUP_SHIFT = 40, RING_BRANCH_SHIFT = 20 };
 /* Returns the group number of an epoch. */
 static inline uint64_t ring_group(uint64_t epoch)
 {
     return epoch >> RING_GROUP_SHIFT;
 }
-/* Returns the first epoch of the group after that of `epoch`. `chance` is any random number and
- * selects the branch. */
+/* Returns the first epoch of the group after that of `epoch`. The second argument is any random
+ * number and selects the branch. */
 static inline uint64_t ring_group_next(uint64_t epoch, uint64_t chance)
 {
     const uint64_t branches = (UINT64_C(1) << (RING_GROUP_SHIFT - RING_BRANCH_SHIFT)) - 1;
@@ -320,7 +325,7 @@ struct ring_range {
  * reference. Immutable and thread-safe. */
 struct ring_placement {
     struct ring_state *state;
-    struct base_arena arena;
+    struct base_arena arena;         /* owns `ranges` and `dcs` */
     const struct ring_range *ranges; /* ascending, adjacent, covering all tokens */
     size_t range_count;
     unsigned rf_total;  /* configured factor, summed over all data centres */
@@ -331,7 +336,7 @@ struct ring_placement {
     size_t dc_count;
     bool per_dc;        /* NetworkTopologyStrategy */
     int64_t repaired_s; /* ring_repaired_s(), or INT64_MAX with one replica and no moves */
-    int refs;
+    int refs;           /* atomic */
 };
 /* Sets *out to a new placement with one reference. It includes the pending ranges of `keyspace`;
  * with an empty name it is the placement after all movements have finished.
@@ -345,6 +350,8 @@ struct ring_placement {
 BASE_MUST int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
                                  const struct base_options *replication, struct base_uuid local,
                                  struct ring_placement **out, struct base_err *err);
+/* Add and drop a reference. Both are thread-safe. Dropping the last reference frees the placement;
+ * NULL is ignored. */
 struct ring_placement *ring_placement_acquire(struct ring_placement *placement);
 void ring_placement_release(struct ring_placement *placement);
 /* Returns the range that contains `token`, in O(log n). */

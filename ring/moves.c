@@ -1,10 +1,14 @@
 /* Range movements: computes the pending ranges after a change of membership, replication or
  * streaming progress.
  *
+ * A move is a pending range, whose replicas change from the set `from` to the set `to`. Its set
+ * `lacking` holds the members of `to` that have yet to stream the data. A member that is excluded
+ * from repair counts as lacking the data of its ranges.
+ *
  * A range's current replicas are those of its move, if it has one, or else those of the placement.
- * If the new placement names other replicas and the range already holds data, a move begins. A move
- * in progress is redirected to the new target. A move whose data has all been streamed is first
- * finalized at its original target, because reads already go there.
+ * If the new placement names other replicas (the target) and the range already holds data, a move
+ * begins. A move in progress is redirected to the new target. A move whose data has all been
+ * streamed is first finalized at its original target, because reads already go there.
  *
  * Invariants:
  *  1. Every majority of a range's replicas has seen every QUORUM write. This holds for `from`, and
@@ -176,16 +180,17 @@ struct made {
     size_t same_as; /* index of the first keyspace with the same moves */
 };
 
+/* The working state for computing the moves of one transition between snapshots. */
 struct maker {
     const struct ringi_step *step;
     /* Indexes of the change's host, the member that is permanently removed, and the member that is
      * excluded from repair. Each is UINT16_MAX if there is none. */
     uint16_t subject, gone, excluded;
-    struct draft from, to, lacking;
-    struct draft were;          /* `to` before its lacking members were removed */
-    struct draft reads, writes; /* read and write sets before the change */
-    bool per_dc;                /* the keyspace has, or had, a factor for each data centre */
-    struct made *made;
+    struct draft from, to, lacking; /* the move of the current range */
+    struct draft were;              /* `to` before its lacking members were removed */
+    struct draft reads, writes;     /* read and write sets before the change */
+    bool per_dc;                    /* the keyspace has, or had, a factor for each data centre */
+    struct made *made;              /* receives the moves of the current keyspace */
 };
 
 static int maker_init(struct maker *m, const struct ringi_step *step)
@@ -228,6 +233,8 @@ static void draft_map(const struct maker *m, struct draft *d, const struct ring_
     }
 }
 
+/* Returns the number of members of `set` in the data centre `dc`, or in all of them if it is
+ * NULL. */
 static unsigned count_in(const struct ring_state *state, const struct ring_set *set,
                          const struct base_slice *dc)
 {
@@ -259,10 +266,13 @@ static bool needs_handover(const struct maker *m, const struct ring_set *target)
     return shrinks && ring_version(m->step->before) >= VERSION_WITH_HANDOVER;
 }
 
-/* Sets m->lacking to the members of `target` that must stream the range. At most a minority of
- * `from` missed any write, and the same holds for the new replicas that finished streaming together
- * with the rest of `to`. The two minorities combined could form a majority, however. So if `target`
- * has members from both groups, the smaller group streams. */
+/* Sets m->lacking to the members of `target` that must stream the range. `retargets` is true if a
+ * move in progress is being redirected.
+ *
+ * Two groups may already have the data: the members of `from`, and the members of `to` that lack
+ * none. Within each group, at most a minority missed any write, but the two minorities combined
+ * could form a majority of `target`. So if `target` has members that are only in the first group
+ * and members that are only in the second, the less numerous kind streams. */
 static void find_lacking(struct maker *m, const struct ring_set *target, bool retargets)
 {
     const struct ring_state *state = m->step->next;
@@ -320,7 +330,7 @@ static bool compute_range_move(struct maker *m, const struct ring_range *old,
                      (move->lacking.count == 0 || kind == RING_CHANGE_READY),
          is_finalized = finalizes && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
     if (finalizes && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
-        return true; /* awaits SETTLED, which is unnecessary without old replicas */
+        return true; /* awaits FINALIZED, which is unnecessary without old replicas */
     if (finalizes) {
         draft_copy(&m->from, &m->to.set);
         move = NULL;
@@ -339,7 +349,8 @@ static bool compute_range_move(struct maker *m, const struct ring_range *old,
     return !same_set(&m->from.set, target);
 }
 
-/* Returns true if the change alters the range's read set or write set. */
+/* Returns true if the change alters the range's read set or write set. `moves` is true if the range
+ * now has the move in `m`, and false if its replicas are simply `target`. */
 static bool is_fenced(struct maker *m, const struct ring_range *old, const struct ring_set *target,
                       bool moves)
 {
@@ -427,6 +438,7 @@ static int compute_moves(struct maker *m, const struct ring_placement *old,
     return rc;
 }
 
+/* Computes one keyspace's moves from its placements before and after the change. */
 static int move_keyspace(struct maker *m, const struct base_keyspace *before,
                          const struct base_keyspace *after, const struct ring_span *spans,
                          size_t span_count)
@@ -485,12 +497,12 @@ static bool is_local(const struct base_keyspace *keyspace)
 /* The inputs that determine a keyspace's moves. Keyspaces with equal inputs share one
  * computation. */
 struct cause {
-    /* `before` is NULL if new or without data to move */
+    /* `before` is NULL if the keyspace is new or has no data to move */
     const struct base_keyspace *before, *after;
-    const struct ring_moves *old;
-    const struct ring_span *spans;
+    const struct ring_moves *old;  /* its moves in the previous snapshot, or NULL */
+    const struct ring_span *spans; /* the token ranges of this keyspace that the change names */
     size_t span_count;
-    bool changes;
+    bool changes; /* the moves must be recomputed rather than copied */
 };
 
 static struct cause cause_of(const struct ringi_step *step, const struct base_keyspace *after)
@@ -521,6 +533,8 @@ static bool same_cause(const struct cause *a, const struct cause *b)
                             base_options_equal(&a->after->replication, &b->after->replication)));
 }
 
+/* Computes the moves of each of the `count` keyspaces into `all`, and links keyspaces with equal
+ * moves through `same_as`. */
 static int make_all(struct maker *m, struct cause *causes, struct made *all, size_t count)
 {
     int rc = BASE_OK;
@@ -545,6 +559,8 @@ static int make_all(struct maker *m, struct cause *causes, struct made *all, siz
     return rc;
 }
 
+/* Copies the moves of keyspace `first`, and the names of all keyspaces that share them, into the
+ * new snapshot's arena. */
 static int store_group(struct ringi_step *step, const struct made *all, size_t first, size_t count,
                        struct ring_moves *out)
 {
@@ -564,6 +580,7 @@ static int store_group(struct ringi_step *step, const struct made *all, size_t f
     return rc;
 }
 
+/* Stores one group in the new snapshot for each distinct, non-empty list of moves. */
 static int store_groups(struct ringi_step *step, const struct made *all, size_t count)
 {
     size_t groups = 0;

@@ -34,6 +34,7 @@ struct walk_dc {
     unsigned left;    /* replicas that the current walk still has to find */
     int repeats_left; /* rack repeats still allowed in the current walk */
 };
+/* The state for finding replicas by walking the ring, reused from one range to the next. */
 struct walk {
     const struct ring_state *state;
     struct walk_dc *dcs;
@@ -93,6 +94,8 @@ static void walk_fini(struct walk *w)
     free(w->rack_seen);
 }
 
+/* Numbers the data centres and racks of the members that own tokens. All factors start at 0.
+ * Returns NOMEM on failure. */
 static int walk_init(struct walk *w, const struct ring_state *state, bool by_dc)
 {
     size_t count = state->member_count, owners = 0, racks = 0;
@@ -165,6 +168,8 @@ static uint16_t walk_from(struct walk *w, size_t at, uint16_t *out)
     return count;
 }
 
+/* Builds the placement's ranges, one per token, with the factors in `w`. Returns NOMEM on
+ * failure. */
 static int ranges_by_walk(struct ring_placement *p, struct walk *w)
 {
     const struct ring_state *state = p->state;
@@ -213,6 +218,7 @@ static int simple(struct ring_placement *p, const struct base_options *options,
     return rc;
 }
 
+/* Records the replication factor of a data centre, unless it is 0. */
 static int dc_add(struct ring_placement *p, struct base_slice name, unsigned rf)
 {
     if (rf == 0)
@@ -282,6 +288,7 @@ static int topology(struct ring_placement *p, const struct base_options *options
     return rc;
 }
 
+/* Gives the placement a single range that covers all tokens, with these replicas. */
 static int one_range(struct ring_placement *p, const uint16_t *members, uint16_t count)
 {
     struct ring_range *range = base_arena_alloc(&p->arena, sizeof *range);
@@ -464,6 +471,9 @@ unsigned ring_placement_rf(const struct ring_placement *placement, struct base_s
     return 0;
 }
 
+/* Fills `bounds` with the (after, upto] pairs of the ranges that have the member in their read set,
+ * or in their write set if `read` is false. Merges adjacent ranges and returns the number of
+ * pairs. */
 static size_t tokens_of(const struct ring_placement *placement, struct base_uuid host_id, bool read,
                         int64_t *bounds)
 {

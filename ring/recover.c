@@ -1,8 +1,11 @@
-/* Quorum recovery (RING_CHANGE_RECOVER). After the permanent loss of a majority of the voters, the
- * survivors continue without them and without any other lost members.
+/* Quorum recovery (RING_CHANGE_RECOVER). After the permanent loss of a majority of the voters (the
+ * Paxos acceptors of the metadata log), the survivors continue without them and without any other
+ * lost members.
  *
- * The effect is that of removing each lost member in turn, except that the epoch starts a new group
- * (see ring_group()) and all requests planned at earlier epochs are rejected. */
+ * The effect is that of removing each lost member in turn, with two differences. The epoch jumps to
+ * the change's `since`, which has a higher group number in its high bits (see ring_group()). The
+ * snapshot's `fence` is set to that epoch, so all requests planned at earlier epochs are
+ * rejected. */
 #include "ring/members.h"
 #include "ring/ring_private.h"
 

@@ -32,21 +32,31 @@ BASE_MUST int ringi_member_copy(struct base_arena *arena, const struct ring_memb
 /* Builds state->ring from the members' tokens. Sets *distinct to false if a token occurs twice.
  * Returns NOMEM on failure. */
 BASE_MUST int ringi_ring_make(struct ring_state *state, bool *distinct);
+/* Decodes 16 bytes. Returns false if the input is truncated. */
 BASE_MUST bool ringi_get_uuid(struct base_reader *in, struct base_uuid *id);
 /* Decodes a count, which may be 0, and that many tokens, without validating their values. Returns
  * CORRUPT or NOMEM on failure. */
 BASE_MUST int ringi_get_tokens(struct base_reader *in, struct base_arena *arena,
                                const int64_t **tokens, size_t *count);
+/* Appends the count and the tokens to `out`. */
 BASE_MUST int ringi_put_tokens(struct base_buf *out, const int64_t *tokens, size_t count);
 
-/* Quorum recovery (recover.c): validate, encode, decode, check and apply RING_CHANGE_RECOVER. */
+/* Quorum recovery (recover.c). RING_CHANGE_RECOVER removes the permanently lost members listed in
+ * `hosts` and starts a new group of epochs at `since`. */
 
+/* Returns true if `hosts` is non-empty and strictly ascending, contains neither a zero id nor the
+ * change's own host, and `since` is not in the initial group. */
 bool ringi_lost_valid(const struct ring_change *change);
+/* Encode and decode `since` and `hosts`. Decoding returns CORRUPT or NOMEM on failure. */
 BASE_MUST int ringi_put_lost(const struct ring_change *change, struct base_buf *out);
 BASE_MUST int ringi_get_lost(struct base_reader *in, struct base_arena *arena,
                              struct ring_change *change);
+/* Returns NOTFOUND if the change names a host that is not a member, or INVALID if its group is not
+ * newer than the current one. */
 BASE_MUST int ringi_may_recover(const struct ring_state *state, const struct ring_change *change,
                                 struct base_err *err);
+/* Sets *out to a new snapshot at epoch `since` without the lost members. The change must have
+ * passed ringi_may_recover(). */
 BASE_MUST int ringi_recover(const struct ring_state *state, const struct ring_change *change,
                             const struct base_schema *schema, struct ring_state **out,
                             struct base_err *err);
@@ -64,7 +74,8 @@ struct ringi_step { /* the transition from one snapshot to the next */
     const struct base_schema *schema_before, *schema_after;
     bool places_change; /* placements may change even where the replication does not */
 };
-/* Computes the pending ranges and the fence of step->next. Returns NOMEM on failure. */
+/* Computes the pending ranges of step->next, and its `fence`: the last epoch at which a read set or
+ * write set changed. Returns NOMEM on failure. */
 BASE_MUST int ringi_moves_make(struct ringi_step *step);
 
 /* Returns true for the kinds of change that exclude a member from repair. */

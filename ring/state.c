@@ -21,13 +21,14 @@
 #include "ring/ring_private.h"
 
 enum {
-    VERSION = 5,
+    VERSION = 5, /* the newest encoding; each older one is named after the feature that it lacks */
     VERSION_WITHOUT_HISTORY = 4,
     VERSION_WITHOUT_VERSIONS = 3,
     VERSION_WITHOUT_REPAIRS = 2,
     VERSION_WITHOUT_MOVES = 1,
-    FLAG_VOTER = 1,
-    FLAG_GONE = 2,
+    FLAG_VOTER = 1, /* the member is a Paxos acceptor of the metadata log */
+    FLAG_GONE = 2,  /* the member has left, and the cluster does not wait for its data */
+    /* the member is excluded from repair and must stream its data again */
     FLAG_EXCLUDED = 4
 };
 
@@ -181,6 +182,7 @@ bool ringi_uuid_is_zero(struct base_uuid id)
     return base_uuid_equal(id, (struct base_uuid){{0}});
 }
 
+/* Returns true for 1 to `len_max` bytes of UTF-8 without ASCII control characters. */
 static bool text_valid(struct base_slice text, size_t len_max)
 {
     if (text.len == 0 || text.len > len_max)
@@ -573,6 +575,7 @@ static int get_move(struct base_reader *in, struct ring_state *state, struct rin
     return rc;
 }
 
+/* Decodes one group of moves: the pending ranges that a set of keyspaces share. */
 static int get_moves(struct base_reader *in, struct ring_state *state, struct ring_moves *out)
 {
     enum { MOVE_SIZE_MIN = 2 * 8 + 4 };
@@ -634,6 +637,8 @@ static bool moves_valid(const struct ring_state *state)
     return true;
 }
 
+/* Decodes and validates the pending ranges and `fence`, the last epoch at which a read set or write
+ * set changed. */
 static int get_all_moves(struct base_reader *in, struct ring_state *state, struct base_err *err)
 {
     uint64_t count;
@@ -655,6 +660,7 @@ static int get_all_moves(struct base_reader *in, struct ring_state *state, struc
                          : base_err_set(err, rc, "ring: pending ranges: %s", base_err_words(rc));
 }
 
+/* Decodes the hashes of the last metadata log entries. */
 static int get_history(struct base_reader *in, struct ring_state *state, struct base_err *err)
 {
     uint64_t count;

@@ -41,6 +41,7 @@ int toolsi_inspect_report_if_corrupt(struct toolsi_inspect *in, int rc, const ch
 
 /* File type detection. */
 
+/* The bytes and the size by which a file's kind is recognized. */
 struct start {
     struct base_slice head, tail; /* the first 64 and the last 8 bytes */
     uint64_t size;
@@ -80,6 +81,7 @@ static bool is_catalog(const struct start *s)
     return cat_file_is_data(s->head);
 }
 
+/* Recognizes LMDB's lock file, which holds its reader table, by its magic number. */
 static bool is_reader_table(const struct start *s)
 {
     return s->head.len >= 4 && base_get_le32(s->head.data) == 0xbeefc0de;
@@ -120,7 +122,8 @@ static bool is_progress(const struct start *s)
            base_get_le64(s->head.data + 32) == base_checksum(s->head.data, 32);
 }
 
-/* Its checksum depends on the boot that wrote it, so only the size identifies it. */
+/* Recognizes the file that holds the timestamp limit. Its checksum depends on the boot that wrote
+ * it, so only the size identifies it. */
 static bool is_timestamp_limit(const struct start *s)
 {
     return s->size == 16;
@@ -218,6 +221,7 @@ static int find_kind(struct toolsi_inspect *in, const struct kind **out, uint64_
 
 /* Files and directories. */
 
+/* Prints a line with the file's kind and size and, if `in_full` is set, its contents. */
 static int inspect_file(struct toolsi_inspect *in, const char *path, bool in_full)
 {
     const struct kind *kind;

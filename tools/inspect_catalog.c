@@ -62,6 +62,7 @@ static void put_cql(struct toolsi_line *line, struct base_buf *cql)
     toolsi_line_text(line, "cql", base_buf_view(cql));
 }
 
+/* Prints and empties `cql`. `rc` is the result of formatting it; a failure is returned instead. */
 static int print_cql(struct toolsi_inspect *in, int rc, struct base_buf *cql)
 {
     if (rc != BASE_OK)
@@ -146,6 +147,7 @@ static int print_ring(struct toolsi_inspect *in, struct base_slice value)
 
 /* The metadata log. */
 
+/* Decodes a topology change and adds its fields to the current line. */
 static int put_topology(struct toolsi_inspect *in, struct base_arena *arena,
                         struct base_slice bytes)
 {
@@ -256,6 +258,8 @@ static int print_other(struct toolsi_inspect *in, struct base_slice key, struct 
     return toolsi_line_end(line, in->err);
 }
 
+/* Prints one key-value pair of the catalog, decoded according to its key. Reports a corrupt value
+ * and continues. */
 static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
 {
     struct catalog_file *c = ctx;

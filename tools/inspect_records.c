@@ -45,6 +45,7 @@ static const char *kind_name(uint32_t kind)
     return kind < BASE_COUNT(names) && names[kind] ? names[kind] : "unknown_record";
 }
 
+/* Prints one line for each edit in a manifest record. */
 static int print_edit(struct records *r, struct base_slice payload)
 {
     static const char *const names[] = {
@@ -126,6 +127,7 @@ static int print_record(void *ctx, uint64_t offset, const struct lsm_record *rec
     return toolsi_inspect_report_if_corrupt(r->in, rc, where);
 }
 
+/* Reports bytes that hold no valid record, as corruption or as unused space. */
 static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
 {
     struct records *r = ctx;

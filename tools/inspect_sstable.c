@@ -12,9 +12,9 @@
 
 struct sstable {
     struct toolsi_inspect *in;
-    bool is_index;
-    uint32_t index_id;
-    char where[48]; /* location of the current block, for error reports */
+    bool is_index;     /* the file is a secondary index */
+    uint32_t index_id; /* an index file stores it in place of the level */
+    char where[48];    /* location of the current block, for error reports */
 };
 
 /* Statistics. */
@@ -156,6 +156,8 @@ static const struct base_type *type_of_terms(const struct sstable *s)
     return NULL;
 }
 
+/* Prints one entry of an index file. The current partition key is the indexed value (the term), and
+ * `ckey` encodes the key of the row that has it. */
 static int print_index_entry(struct sstable *s, struct base_slice ckey)
 {
     struct toolsi_rows *rows = &s->in->rows;

@@ -52,6 +52,7 @@ static void put_name(struct toolsi_line *line, const char *name, const char *beh
     line->labelled = line->bare = false;
 }
 
+/* Enters a nested object or list in text mode. */
 static void enter(struct toolsi_line *line, bool is_list, bool is_path)
 {
     BASE_ASSERT(line->depth < 60);

@@ -12,6 +12,7 @@
 
 struct base_type;
 
+/* The destination of the output. `print` returns BASE_OK or an error. */
 struct toolsi_printer {
     int (*print)(void *ctx, struct base_slice text);
     void *ctx;
@@ -20,10 +21,12 @@ struct toolsi_printer {
 struct toolsi_line {
     const struct toolsi_printer *printer;
     bool is_json;
-    struct base_json_writer json; /* its rc also holds errors in text mode */
-    struct base_buf text, scratch;
+    struct base_json_writer json;  /* its rc also holds errors in text mode */
+    struct base_buf text, scratch; /* the line so far, and space for formatting a value */
     /* State of text mode. */
-    uint64_t has_member, is_list, is_path; /* one bit per nesting level */
+    /* Bit sets indexed by nesting level: the level has a member already; it is a list; it is a cell
+     * path that follows a label. */
+    uint64_t has_member, is_list, is_path;
     int depth;
     bool labelled; /* a label was just written */
     bool bare;     /* omit the next member's name and the separator before it */

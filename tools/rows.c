@@ -77,6 +77,8 @@ void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey)
         toolsi_line_i64(&r->line, "token", base_token_get(pkey.data));
 }
 
+/* Values in `originals`, as the client wrote them, take precedence over the normalized ones in
+ * `ckey`. */
 void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,
                                 struct base_slice originals)
 {
@@ -120,6 +122,8 @@ static const char *position_name(struct base_slice ckey)
 
 /* Cells. */
 
+/* Adds the column's name as the cell's label, or its id if it is unknown. Returns its type, or
+ * NULL. */
 static const struct base_type *name_column(struct toolsi_rows *r, uint32_t id)
 {
     const struct base_column *column = r->table ? base_table_column_by_id(r->table, id) : NULL;
@@ -220,6 +224,7 @@ static int put_cells(struct toolsi_rows *r, const struct base_row *row, struct b
 
 /* Lines. */
 
+/* Starts a line of the given type with the current partition's key and deletion. */
 static void begin_line(struct toolsi_rows *r, const char *type)
 {
     toolsi_line_begin(&r->line, type);
@@ -331,6 +336,7 @@ int toolsi_rows_item(struct toolsi_rows *r, const struct base_item *item, struct
 
 /* Mutations. */
 
+/* Prints a range tombstone as its two bounds. */
 static int print_range(struct toolsi_rows *r, const struct base_range_deletion *range,
                        struct base_err *err)
 {

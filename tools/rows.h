@@ -18,10 +18,10 @@ struct toolsi_rows {
     struct toolsi_line line;
     struct base_buf scratch;
     struct base_uuid table_id;
-    const struct base_table *table; /* NULL if unknown */
-    bool names_table;               /* print the table name on each line */
-    struct base_partition partition;
-    bool is_kept; /* inside a hint or a batchlog entry */
+    const struct base_table *table;  /* NULL if unknown */
+    bool names_table;                /* print the table name on each line */
+    struct base_partition partition; /* the current partition, borrowed */
+    bool is_kept;                    /* inside a hint or a batchlog entry */
 };
 
 void toolsi_rows_init(struct toolsi_rows *r, const struct base_schema *schema,
@@ -42,8 +42,9 @@ BASE_MUST int toolsi_rows_mutations(struct toolsi_rows *r, struct base_slice mut
                                     struct base_err *err);
 
 /* These three add members to the current line: a table's name (or its id if unknown), a partition
- * key, and clustering values. A bound may have fewer values than the table has clustering
- * columns. */
+ * key, and clustering values. A bound may have fewer values than the table has clustering columns.
+ * `originals` may be empty, or holds the clustering values as the client wrote them, which the key
+ * normalizes (1.0, 1.00). */
 void toolsi_rows_put_table(struct toolsi_rows *r, struct base_uuid id);
 void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey);
 void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,

@@ -36,6 +36,7 @@ int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], stru
     return BASE_OK;
 }
 
+/* Returns the schema in the catalog file, or NULL if it cannot be read. */
 static struct base_schema *load(const char *file)
 {
     enum { TRIES = 3 }; /* the schema may change between reading the epoch and the schema */

@@ -82,6 +82,8 @@ static int one_file(struct tool *tool, const char *path, file_fn fn)
     return fn(tool, path);
 }
 
+/* Calls `fn` for the SSTables in `dir` in order of id, and for their index files if `indexes` is
+ * set. */
 static int each_file(struct tool *tool, const char *dir, file_fn fn)
 {
     struct file_list g = {.indexes = tool->indexes};
@@ -203,6 +205,7 @@ static int metadata_file(struct tool *tool, const char *path)
 
 /* Verify and dump. */
 
+/* Prints the result for one file. `fault` is NULL if the file is intact. */
 static int print_verify_result(struct tool *tool, const char *path,
                                const struct lsm_sstable_info *info, const struct base_err *fault)
 {

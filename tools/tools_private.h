@@ -11,7 +11,7 @@ struct lsm_sstable_info;
 /* State of `ringlet inspect`. */
 struct toolsi_inspect {
     struct toolsi_rows rows; /* all output goes through rows.line */
-    const char *path;
+    const char *path;        /* the file being printed */
     size_t corruption_count;
     struct base_err *err;
 };
@@ -38,7 +38,7 @@ BASE_MUST int toolsi_sstable_dump(const char *path, const struct base_schema *sc
 
 /* One statistic of an SSTable. All commands that print statistics share this representation. */
 struct toolsi_statistic {
-    const char *key, *label;
+    const char *key, *label; /* the name in structured output, and the one in plain text */
     enum { TOOLSI_U64, TOOLSI_I64, TOOLSI_TEXT } kind;
     uint64_t u64;
     int64_t i64;

@@ -2,6 +2,9 @@
  * with which credentials. docs/security.md states the rules; this file is their only
  * implementation.
  *
+ * The host is the extension's state for one SQLite connection. A link is a data directory or
+ * cluster as one SQLite connection uses it.
+ *
  * A definition is untrusted, because it may come from a database file of unknown origin. Statements
  * that the application executes are trusted, and what they name is recorded on the link (see enum
  * vtabi_origin). Access only grows during the life of a connection, so callers may cache a positive

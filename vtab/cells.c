@@ -1,5 +1,8 @@
 /* Builds the rows and cells of a write from xUpdate's arguments (update.c).
  *
+ * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
+ * declared index is a column's position in the table as it is declared to SQLite.
+ *
  * A non-frozen collection or UDT is stored as one cell per element, but appears to SQL as one
  * serialized value (base/row/multicell.h converts both ways). An assignment replaces the whole
  * value: as in Cassandra, it writes a tombstone one microsecond earlier and then the elements. An
@@ -195,6 +198,7 @@ int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
                          BASE_SLICE_ARG(vtabi_column_name(w->table, column)));
 }
 
+/* Returns the time at which the write's cells expire, in seconds, capped at BASE_EXPIRES_MAX. */
 static int64_t expires_s(const struct vtabi_write *w)
 {
     int64_t at = w->now_s + w->ttl;
@@ -212,6 +216,7 @@ static int put_null(struct vtabi_write *w, struct base_row_builder *row,
     return base_row_put_cell(row, &cell);
 }
 
+/* Writes a non-NULL value with the write's timestamp and TTL. */
 static int put_value(struct vtabi_write *w, struct base_row_builder *row,
                      const struct base_column *c, struct base_slice value)
 {
@@ -257,6 +262,7 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
     return rc == BASE_OK ? base_row_put_cell(row, &cell) : rc;
 }
 
+/* Writes a tombstone for a counter that the statement sets to NULL. */
 static int delete_counter(struct vtabi_write *w, struct base_row_builder *row, int column)
 {
     uint64_t increment = 0 - get_old_count(w, column); /* a later row counts from zero */
@@ -307,8 +313,9 @@ static int put_columns(struct vtabi_write *w, struct base_row_builder *row,
     return rc;
 }
 
-/* Writes the regular columns of a row that moves. Those that the statement does not assign are
- * copied, even if they were added after the virtual table was declared. */
+/* Writes the regular columns of a row that moves, that is, whose primary key the UPDATE changes.
+ * Those that the statement does not assign are copied, even if they were added after the virtual
+ * table was declared. */
 static int put_moved_columns(struct vtabi_write *w, struct base_row_builder *row, bool *wrote)
 {
     int rc = BASE_OK;

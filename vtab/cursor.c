@@ -1,6 +1,11 @@
 /* The virtual table cursor. It reads a list of partitions, a list of rows or the whole table, and
  * applies the plan's filters. Each partition or row of the list is called a part.
  *
+ * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
+ * table's columns to one snapshot of the CQL schema. ringlet_key is the hidden column that holds a
+ * row's encoded partition key and clustering key. Runahead is a second execution of a running
+ * statement that predicts the lookups of a join (prefetch.h).
+ *
  * 1. A cursor holds the binding and the read that it started with. COMMIT, ROLLBACK and schema
  *    changes do not affect it.
  * 2. xFilter may run many times on one cursor, as in a join, so every buffer is reused.
@@ -44,7 +49,7 @@ struct cursor {
     uint64_t *fetched;    /* by declared column: the number of the last row it was fetched for */
     struct vtabi_plan plan;
     struct vtabi_request request;
-    size_t next_part;
+    size_t next_part; /* index of the next part whose read is to be opened */
     struct vtabi_filter *filters;
     struct base_filter *equal; /* storage for cmd.filters: equalities that an index may serve */
     struct vtabi_row row;
@@ -54,10 +59,10 @@ struct cursor {
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
-    uint64_t filter_calls; /* xFilter calls since the cursor was opened */
-    unsigned ordinal;      /* number among the cursors with this plan, during runahead */
-    struct vtabi_prefetch *ahead;
-    bool prefetched; /* the current rows come from the prefetcher */
+    uint64_t filter_calls;        /* xFilter calls since the cursor was opened */
+    unsigned ordinal;             /* number among the cursors with this plan, during runahead */
+    struct vtabi_prefetch *ahead; /* the state of join prefetching; NULL until it is first used */
+    bool prefetched;              /* the current rows come from the prefetcher */
 };
 
 static struct vtabi_table *table_of(const struct cursor *c)
@@ -136,6 +141,7 @@ static void cursor_detach(struct cursor *c)
     c->link = NULL;
 }
 
+/* Releases the cursor's binding and the buffers whose size depends on it. */
 static void cursor_unbind(struct cursor *c)
 {
     if (!c->binding)
@@ -187,6 +193,8 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
     return SQLITE_OK;
 }
 
+/* Binds the table to the current schema, and switches the cursor to the table's binding and
+ * link. */
 static int cursor_bind(struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = table_of(c);
@@ -245,6 +253,8 @@ static int refuse(const struct cursor *c, const char *missing, struct base_err *
                         table->name, missing ? missing : names, BASE_SLICE_ARG(table->allow_name));
 }
 
+/* Returns STALE for a plan that was made for another primary key or without a schema, and asks
+ * SQLite to prepare its statements again. */
 static int fail_stale_plan(const struct cursor *c, struct base_err *err)
 {
     struct vtabi_host *host = table_of(c)->host;
@@ -324,8 +334,9 @@ static int read_filters(struct cursor *c, const char *idx_str, sqlite3_value **a
     return rc == BASE_OK ? put_equalities(c, err) : rc;
 }
 
-/* The planner may have attributed a foreign collation to a row-value IN. Returns INVALID if the
- * statement has none, because the term then really compares under that collation. */
+/* Verifies the planner's assumption that a term has the collation of another type only because it
+ * is part of a row-value IN, (a, b) IN (SELECT ...). Returns INVALID if the statement has no such
+ * IN, because the term then really compares under that collation. */
 static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct base_err *err)
 {
     const struct vtabi_table *table = table_of(c);
@@ -340,6 +351,7 @@ static int check_assumed_row_value(struct cursor *c, const char *idx_str, struct
     return BASE_OK;
 }
 
+/* Converts xFilter's arguments to the row limit, consistency level, keys, slices and filters. */
 static int cursor_arguments(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
                             struct base_err *err)
 {
@@ -395,6 +407,8 @@ static bool next_command(struct cursor *c, struct part_read *part)
     return true;
 }
 
+/* Sets the row limit of the read command. With filters there is none, because they may reject
+ * rows. */
 static void limit_rows(struct cursor *c)
 {
     c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
@@ -548,7 +562,7 @@ static void choose_columns(struct cursor *c)
     uint64_t used = c->request.notes.columns_used;
     if (c->plan.times || used == UINT64_MAX || vtabi_counters_len(c->binding) ||
         node_reads_ahead(c->link->session) == 1)
-        return; /* ringlet_key also includes every counter */
+        return; /* the ringlet_key of a counter table needs every counter */
     c->cmd.columns = c->columns;
     for (uint32_t id = 0; id < c->binding->id_count; id++) {
         int column = c->binding->by_id[id];
@@ -681,6 +695,8 @@ static int get_time(struct cursor *c, bool want_ttl, struct base_sql_value *out,
     return BASE_OK;
 }
 
+/* Sets SQLite's result to the row's ringlet_key. In a counter table, the counters' values follow
+ * the key. */
 static int key_column(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
     struct base_live_row *live = &c->row.live;
@@ -728,8 +744,9 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
     }
 }
 
-/* Returns the row image (vtab/sqlite/update_from.h). SQLite fetches this column after all the
- * columns that it describes. */
+/* Sets SQLite's result to the row image: a digest of each value that SQLite has fetched from this
+ * row, by which UPDATE ... FROM recognizes unchanged columns (vtab/sqlite/update_from.h). SQLite
+ * fetches this column after all the columns that it describes. */
 static int image_column(struct cursor *c, sqlite3_context *context, struct base_err *err)
 {
     const int count = table_of(c)->column_image;
@@ -749,6 +766,7 @@ static int image_column(struct cursor *c, sqlite3_context *context, struct base_
     return rc;
 }
 
+/* Implements xColumn for the columns that vtabi_row_quick() does not handle. */
 static int column_slow(struct cursor *c, sqlite3_context *context, int column)
 {
     const struct vtabi_table *table = table_of(c);

@@ -1,6 +1,9 @@
 /* Table definitions: parses the arguments of CREATE VIRTUAL TABLE and builds the declaration for
  * SQLite.
  *
+ * A definition with columns is in the definition form, and one that only names an existing CQL
+ * table is in the attach form.
+ *
  * SQLite splits arguments at every comma outside parentheses and quotes, including those inside <>.
  * The arguments are therefore joined and split again by CQL's rules. Each item is an option (name =
  * 'value'), the name of an existing table to attach (lab.readings), or a column definition. */
@@ -122,6 +125,8 @@ static int parse_attach(struct base_arena *arena, struct base_slice item, bool *
     return rc == BASE_OK ? unquote(arena, dot.len ? second : first, true, &out->table, err) : rc;
 }
 
+/* Joins the module's arguments with commas. The first three, which name the module, database and
+ * table, are skipped. */
 static int join_arguments(struct base_arena *arena, int argc, const char *const *argv,
                           struct base_slice *out, struct base_err *err)
 {
@@ -277,6 +282,7 @@ const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
     [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"},
 };
 
+/* Returns true if a user column has this name, ignoring case. */
 static bool is_taken(const struct vtabi_declared *columns, int count, const char *name)
 {
     int i = 0;
@@ -385,8 +391,10 @@ int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *column
 #define TEXT_COLLATE "TEXT COLLATE "
 #define COLUMNS_MAX 32767 /* the hard limit of SQLite */
 
+/* What has the name NAME_columns: nothing, our shadow table, or an object of the user. */
 enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
 
+/* Returns true if the table should have a shadow table. */
 static bool has_shadow(const struct vtabi_table *table)
 {
     const char *file = sqlite3_db_filename(table->host->db, table->schema);
@@ -472,6 +480,7 @@ static bool parse_type(const char *text, struct vtabi_declared *column)
     return false;
 }
 
+/* Reads and validates the rows of the shadow table. */
 static int read_columns(struct vtabi_table *table, struct vtabi_shadow *out, struct base_err *err)
 {
     sqlite3 *db = table->host->db;
@@ -553,6 +562,8 @@ int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
 
 /* Spelling suggestions. */
 
+/* Offers the names of all columns, keyspaces, types and table options, and of the tables in the
+ * definition's keyspace, as corrections for the misspelled word in `n`. */
 static void offer_all(struct base_nearest *n, const struct vtabi_definition *definition,
                       const struct base_schema *schema)
 {

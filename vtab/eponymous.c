@@ -1,7 +1,10 @@
 /* Eponymous virtual tables that describe the connection's default node: ringlet_tables,
  * ringlet_metrics, ringlet_status, ringlet_ring and ringlet_peers. The last three are built from
  * the output of nodetool commands. xFilter materializes all rows at once; there is one per table,
- * metric, member or token. */
+ * metric, member or token.
+ *
+ * Each such table is called a listing. A link is a data directory or cluster as one SQLite
+ * connection uses it. */
 #include "vtab/vtab_private.h"
 
 #include <stdio.h>
@@ -13,6 +16,7 @@
 struct listing {
     const char *name, *declaration;
     int column_count;
+    /* Appends the cells of all rows to `rows` and adds the number of rows to *count. */
     BASE_MUST int (*fill)(struct vtabi_link *link, struct base_buf *rows, size_t *count,
                           struct base_err *err);
 };
@@ -62,6 +66,7 @@ static bool get_cell(struct base_reader *reader, struct base_sql_value *out)
 
 /* ringlet_tables. */
 
+/* Appends one cell with the columns' names, separated by commas. */
 static int put_names(struct base_buf *rows, const struct base_column *columns, size_t n)
 {
     struct base_buf names;
@@ -143,6 +148,7 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struc
     return rc;
 }
 
+/* Appends the row of ringlet_tables that describes `table`. */
 static int put_table(struct base_buf *rows, struct vtabi_link *link, const struct base_table *table)
 {
     char id[37];
@@ -327,6 +333,7 @@ static const struct listing listings[] = {
      "hints_bytes INTEGER)",
      BASE_COUNT(peer_columns), fill_peers},
 };
+/* The client data of a listing's module. It holds a reference to the host. */
 struct listing_aux {
     struct vtabi_host *host;
     const struct listing *listing;

@@ -1,5 +1,7 @@
 /* Operands of comparisons, and filters: terms on columns that are not part of the key lookup, which
- * the cursor evaluates on each decoded row. A NULL never matches. */
+ * the cursor evaluates on each decoded row. A NULL never matches.
+ *
+ * A declared index is a column's position in the table as it is declared to SQLite. */
 #include "base/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
@@ -36,7 +38,7 @@ bool vtabi_has_value_index(const struct base_table *table, const struct base_col
 
 static struct base_slice text_of(sqlite3_value *value)
 {
-    /* first, because it may change the length */
+    /* Fetch the text before its length, which the conversion may change. */
     const unsigned char *text = sqlite3_value_text(value);
     return base_slice(text, (size_t)sqlite3_value_bytes(value));
 }
@@ -77,8 +79,10 @@ static void apply_affinity(const struct base_type *type, sqlite3_value *in,
         *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = text_of(in)};
 }
 
-/* Places a text that is not a number among the values of a float or double column. SQLite sorts it
- * after every number, and compares it as text with 'Infinity' and 'NaN'. */
+/* Converts a text operand that is not a number for comparison with a float or double column. SQLite
+ * sorts such a text after every number, and compares it as text with 'Infinity' and 'NaN'. Unless
+ * it sorts after both, this appends the greatest value below it to `out` and sets *operand to
+ * BASE_OPERAND_BELOW. */
 static int place_text_among_floats(const struct base_type *type, struct base_slice text,
                                    enum base_operand *operand, struct base_buf *out,
                                    struct base_err *err)
@@ -139,6 +143,8 @@ static bool next_filter(const char **p, char *op, int *column)
     return *end == ']';
 }
 
+/* Sets the filter's operands from an IN list, skipping those that equal no value of the column's
+ * type. */
 static int set_list(const struct vtabi_table *table, struct vtabi_filter *filter,
                     const struct base_column *column, sqlite3_value *list, struct base_err *err)
 {
@@ -199,6 +205,8 @@ static void adjust_filter(struct vtabi_filter *filter, enum base_operand operand
     filter->never = !filter->always;
 }
 
+/* Sets the filter's only operand. A <> filter is left to SQLite unless the operand is an
+ * alternative spelling of a value, such as 'true' for a boolean. */
 static int set_single(const struct vtabi_table *table, struct vtabi_filter *filter,
                       const struct base_column *column, sqlite3_value *in, struct base_err *err)
 {
@@ -262,6 +270,7 @@ void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
     sqlite3_free(filters);
 }
 
+/* Compares as the type does, except that -0.0 equals 0.0 as in SQL. */
 static int compare_values(const struct base_type *type, struct base_slice a, struct base_slice b)
 {
     if (vtabi_has_zeros(type) && vtabi_is_zero(type, a) && vtabi_is_zero(type, b))

@@ -1,5 +1,8 @@
 /* The extension's SQL functions. Those that access files or change state are SQLITE_DIRECTONLY, so
- * the views and triggers of an untrusted database cannot call them. */
+ * the views and triggers of an untrusted database cannot call them.
+ *
+ * The host is the extension's state for one SQLite connection. A link is a data directory or
+ * cluster as one SQLite connection uses it. */
 #include "vtab/vtab_private.h"
 
 #include <errno.h>
@@ -75,6 +78,8 @@ static bool is_blank(struct base_slice text)
     return true;
 }
 
+/* Executes the script's CQL statements until one fails, and counts the successful ones in *count.
+ * `path` is used in error messages. */
 static int run_script(struct vtabi_link *link, const char *path, struct base_slice script,
                       int *count, struct base_err *err)
 {
@@ -98,6 +103,8 @@ static int run_script(struct vtabi_link *link, const char *path, struct base_sli
     return rc;
 }
 
+/* Implements ringlet_source(file), which executes a CQL script and returns the number of
+ * statements. */
 static void source_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct base_err err = {0};
@@ -148,6 +155,8 @@ static char *absolute_path(const char *path)
     return absolute;
 }
 
+/* Implements ringlet_open(dir [, 'name=value', …]), which makes the data directory the default for
+ * tables without node= and returns its absolute path. */
 static void open_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct base_err err = {0};
@@ -292,6 +301,7 @@ static void serial_consistency_function(sqlite3_context *context, int argc, sqli
     sqlite3_result_text(context, base_consistency_name(code), -1, SQLITE_STATIC);
 }
 
+/* Selects logged or unlogged batches for all current and future sessions of the connection. */
 static int set_batch(struct vtabi_host *host, struct base_slice mode, struct base_err *err)
 {
     bool unlogged = base_slice_equal_nocase(mode, BASE_SLICE_LIT("unlogged"));
@@ -393,6 +403,8 @@ static const struct base_table *find_table(const struct base_schema *schema, str
                              base_slice(dot + 1, name.len - at - 1));
 }
 
+/* Implements ringlet_token('keyspace.table', key, …), which returns the token of a partition
+ * key. */
 static void token_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct base_err err = {0};
@@ -489,7 +501,8 @@ static void nodetool_function(sqlite3_context *context, int argc, sqlite3_value 
 #define SQLITE_RESULT_SUBTYPE 0x001000000
 #endif
 
-/* Which SQL may call a function. A confined connection (vtab_confine) has only those of ANY_SQL. */
+/* Which SQL may call a function. A connection that vtab_confine() has restricted to one directory
+ * or cluster has only the functions marked ANY_SQL. */
 enum audience {
     TRUSTED_SQL, /* the default: it may take a path or an address, or administer the node */
     ANY_SQL,     /* it reaches only the default link's tables and the connection's settings */
@@ -545,6 +558,8 @@ static int check_caller_once(sqlite3_context *context, struct registration *regi
     return rc;
 }
 
+/* The entry point of every registered function. For a DIRECTONLY function, it first checks that the
+ * call does not come from SQL that is stored in a database. */
 static void call_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
     struct registration *registration = sqlite3_user_data(context);

@@ -1,6 +1,9 @@
 /* Per-connection state: resolves data directories and clusters to links, and opens and closes their
  * nodes.
  *
+ * The host is the extension's state for one SQLite connection. A link is a data directory or
+ * cluster as one SQLite connection uses it. It holds the node, a session and the transaction.
+ *
  * 1. A node is opened at first use. The registry of open nodes belongs to node/, so connections to
  *    the same directory share one node.
  * 2. After fork(), the child must not touch a node that the parent opened. Any use fails, and at
@@ -148,6 +151,7 @@ static int add_link(struct vtabi_host *host, const char *dir, const struct node_
     return BASE_OK;
 }
 
+/* Returns the link for the cluster in *out, adding it if necessary. */
 static int find_cluster_link(struct vtabi_host *host, const struct node_location *location,
                              struct vtabi_link **out, struct base_err *err)
 {
@@ -157,8 +161,9 @@ static int find_cluster_link(struct vtabi_host *host, const struct node_location
     return add_link(host, location->url, location, out, err);
 }
 
-/* Resolves symbolic links here, so that the path that is checked is also the one that is opened.
- * A directory that does not exist yet keeps its spelling. */
+/* Returns the link for the directory in *out, adding it if necessary. Symbolic links are resolved
+ * here, so that the path that is checked is also the one that is opened. A directory that does not
+ * exist yet keeps its spelling. */
 static int find_directory_link(struct vtabi_host *host, const char *path, struct vtabi_link **out,
                                struct base_err *err)
 {
@@ -170,7 +175,8 @@ static int find_directory_link(struct vtabi_host *host, const char *path, struct
     return add_link(host, dir, NULL, out, err);
 }
 
-/* All in-memory databases of a connection share one temporary directory. */
+/* Returns the link for the temporary directory that all in-memory databases of a connection share,
+ * creating it if necessary. */
 static int find_temporary_link(struct vtabi_host *host, struct vtabi_link **out,
                                struct base_err *err)
 {
@@ -427,6 +433,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
     return BASE_OK;
 }
 
+/* Returns BUSY if a cursor or a transaction is using the link. */
 static int check_idle(struct vtabi_link *link, struct base_err *err)
 {
     if (link->cursor_count || link->joined_count || vtabi_txn_has_reads(link))

@@ -54,6 +54,7 @@ static const struct vtabi_table *find_imported(struct vtabi_host *host, const ch
     return exists ? vtabi_table_find(host, schema, name) : NULL;
 }
 
+/* Creates the virtual table for `table`, or recreates it if its columns have changed. */
 static int import_table(struct vtabi_host *host, const char *schema, const struct base_table *table,
                         struct base_err *err)
 {
@@ -116,6 +117,7 @@ static int put_names(const struct base_keyspace *keyspace, struct base_buf *out)
     return rc;
 }
 
+/* Imports all tables of the keyspace `name` and appends their qualified names to `names`. */
 static int import(struct vtabi_host *host, const char *name, struct base_buf *names,
                   struct base_err *err)
 {

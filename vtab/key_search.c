@@ -20,19 +20,20 @@
 /* SQLite's conversion from text to REAL may differ from ours in the last digits. */
 #define RELATIVE_TOLERANCE 1e-14
 
+/* One stored value of the key column. */
 struct candidate {
-    size_t at, len; /* in `values` */
-    double number;
-    int64_t integer;
+    size_t at, len;  /* in `values` */
+    double number;   /* the text as a number; 0 in a search for all values */
+    int64_t integer; /* the exact value if `is_integer` is set */
     bool is_integer;
 };
 
 struct vtabi_key_search {
     const struct base_column *column; /* NULL if nothing is cached */
-    bool numbers_only;
-    struct base_buf partitions; /* the keys that were searched; empty for the whole table */
-    struct base_buf values;
-    struct candidate *candidates; /* distinct, ascending by number */
+    bool numbers_only;                /* texts that are not numbers were skipped */
+    struct base_buf partitions;       /* the keys that were searched; empty for the whole table */
+    struct base_buf values;           /* the candidates' bytes, concatenated */
+    struct candidate *candidates;     /* distinct, ascending by number */
     size_t count, cap;
 };
 
@@ -69,6 +70,8 @@ static bool parse_number(struct base_slice text, struct base_buf *scratch, struc
     return !isnan(out->number);
 }
 
+/* Adds the row's value of the column, unless it is NULL, repeats the previous one, or is not a
+ * number in a search for numbers. */
 static int add_candidate(struct vtabi_key_search *search, struct vtabi_row *row,
                          struct base_err *err)
 {
@@ -149,6 +152,7 @@ static int compare_candidates(const void *a, const void *b, void *search)
     return base_slice_compare(value_of(search, x), value_of(search, y));
 }
 
+/* Sorts the candidates and removes duplicates. */
 static void sort_candidates(struct vtabi_key_search *search)
 {
     struct candidate *all = search->candidates;

@@ -1,5 +1,9 @@
 /* The planner (xBestIndex). A plan may change how fast a query runs, never what it returns.
  *
+ * A binding maps a virtual table's columns to one snapshot of the CQL schema. ringlet_key is the
+ * hidden column that holds a row's encoded partition key and clustering key. A plan is REFUSED if
+ * the query has neither a usable key, an indexed equality nor allow_filtering.
+ *
  * 1. Planning rejects no query, because SQLite offers the terms of an OR one at a time. A query
  *    that cannot be served gets a plan that costs 1e50 and fails in xFilter.
  * 2. A term is used only if SQLite would compare as the column's type does. SQLite does not report
@@ -74,12 +78,13 @@ struct planner {
     bool by_index; /* the scan uses a secondary index */
     sqlite3_index_info *info;
     struct vtabi_plan plan;
-    int argc;
+    int argc; /* number of xFilter arguments assigned so far */
     struct vtabi_plan_notes notes;
+    /* the plan may read several partitions, because of an IN or of signed zeros */
     bool in_partition;
-    double row_count; /* estimated */
-    struct base_buf text;
-    int rc; /* the first error from building `text` */
+    double row_count;     /* estimated */
+    struct base_buf text; /* the plan's description, which becomes idxStr */
+    int rc;               /* the first error from building `text` */
 };
 
 /* Appends text to the plan's description, which becomes idxStr. */
@@ -183,6 +188,8 @@ static bool is_exact(const struct planner *p, int i)
     return literal && vtabi_is_valid_text(column->type, literal);
 }
 
+/* Returns true if constraint i is usable, has not been used yet, and compares as the column's type
+ * does. */
 static bool may_use(const struct planner *p, int i)
 {
     return p->info->aConstraint[i].usable && p->info->aConstraintUsage[i].argvIndex == 0 &&
@@ -209,6 +216,7 @@ static int find_equality(const struct planner *p, int column)
     return found;
 }
 
+/* Returns the index of a usable constraint on the column with one of the two operators, or -1. */
 static int find_bound(const struct planner *p, int column, int op_strict, int op_inclusive)
 {
     for (int i = 0; i < p->info->nConstraint; i++) {
@@ -250,6 +258,7 @@ static bool use_constraint(struct planner *p, int i)
 
 /* Key lookups. */
 
+/* Chooses a KEY plan if there is = or IN on ringlet_key. Returns false otherwise. */
 static bool plan_key(struct planner *p)
 {
     int i = find_equality(p, p->table->column_key);
@@ -264,6 +273,7 @@ static bool plan_key(struct planner *p)
     return true;
 }
 
+/* Adds the lower and upper bounds on a clustering column to the plan, if the query has any. */
 static void take_bounds(struct planner *p, int column)
 {
     int lower = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_GT, SQLITE_INDEX_CONSTRAINT_GE);
@@ -300,6 +310,9 @@ static bool may_promise_one_row(const struct planner *p)
     return true;
 }
 
+/* Chooses a PARTITION plan if every partition key column has = or IN, and returns false otherwise.
+ * The plan also uses the equalities on a prefix of the clustering columns, and the bounds on the
+ * next one. */
 static bool plan_partition(struct planner *p)
 {
     const struct base_table *schema = p->binding->table;
@@ -371,6 +384,7 @@ static bool column_allows_filtering(struct planner *p, int column)
            (column >= 0 && column < 63 && used != ~(sqlite3_uint64)0 && (used >> column & 1));
 }
 
+/* Returns true if the statement enables allow_filtering under either name of that column. */
 static bool allows_filtering(struct planner *p)
 {
     const int *columns = p->table->hidden[VTABI_ALLOW_FILTERING];
@@ -584,7 +598,7 @@ static void append_missing_columns(struct planner *p)
     const char *separator = "refused: ";
     for (int i = 0; i < p->info->nConstraint; i++) {
         const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
-        if (c->iColumn < 0 && is_equality(c->op)) { /* see refuse() in cursor.c */
+        if (c->iColumn < 0 && is_equality(c->op)) { /* see VTABI_PLAN_AGAIN in cursor.c */
             append_text(p, "refused: " VTABI_PLAN_AGAIN);
             return;
         }

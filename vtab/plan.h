@@ -15,22 +15,28 @@
 #include <stdint.h>
 
 enum vtabi_plan_kind {
-    VTABI_PLAN_REFUSED,   /* xFilter fails with an error that names the remedy */
+    /* the query lacks the partition key; xFilter fails with an error that names the remedy */
+    VTABI_PLAN_REFUSED,
     VTABI_PLAN_SCAN,      /* full scan (needs allow_filtering), or a secondary index lookup */
     VTABI_PLAN_PARTITION, /* partitions by key, and slices of their rows */
-    VTABI_PLAN_KEY,       /* single rows by ringlet_key */
+    /* single rows by ringlet_key, the hidden column that holds the encoded primary key */
+    VTABI_PLAN_KEY,
 };
+/* Whether a range has a bound at one end, and whether the bound itself is in the range. */
 enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT };
 
+/* The part of a plan that is encoded in idxNum. */
 struct vtabi_plan {
     enum vtabi_plan_kind kind;
-    bool reversed;
-    bool in;                                /* some key argument is a whole IN list */
-    bool allow, consistency, limit, offset; /* each adds an argument; the last two are hints */
-    enum vtabi_bound lower, upper;          /* on the clustering column after the prefix */
-    unsigned prefix_count;                  /* clustering columns with = or IN */
-    unsigned filter_count;
-    bool times; /* the statement reads write timestamps or TTLs */
+    bool reversed; /* rows are returned in reverse clustering order */
+    bool in;       /* some key argument is a whole IN list */
+    /* Each flag means that xFilter receives the value of allow_filtering, the consistency level,
+     * LIMIT or OFFSET as an argument. LIMIT and OFFSET are only hints. */
+    bool allow, consistency, limit, offset;
+    enum vtabi_bound lower, upper; /* on the clustering column after the prefix */
+    unsigned prefix_count;         /* clustering columns with = or IN */
+    unsigned filter_count; /* terms outside the key lookup that the cursor tests on each row */
+    bool times;            /* the statement reads write timestamps or TTLs */
 };
 #define VTABI_PLAN_PREFIX_MAX 2047u
 #define VTABI_PLAN_FILTERS_MAX 63u
@@ -40,15 +46,22 @@ struct vtabi_plan {
 
 /* The rest of the plan, which is stored after idxStr's terminating NUL. */
 struct vtabi_plan_notes {
-    uint64_t key_layout;   /* of the binding that the plan was made for; 0 if there was none */
+    /* Identifies the primary key that the table had during planning. It is 0 if the table's schema
+     * was not available. */
+    uint64_t key_layout;
     uint64_t columns_used; /* the statement's colUsed */
     uint64_t literals;     /* bit i is set if argument i is a literal in the statement */
-    uint64_t binary; /* bit i is set if SQLite reported BINARY for a type with its own collation */
+    /* Bit i is set if SQLite reported the collation BINARY for argument i, although the column's
+     * type has its own collation. */
+    uint64_t binary;
     bool is_unconstrained; /* there are no terms, so the plan is REFUSED whatever the key is */
-    bool allows_filtering;
-    bool ordered, unique;   /* the plan guarantees a row order, or at most one row */
-    bool assumes_row_value; /* a term was used although it has the collation of another type */
-    /* xFilter sets these, so that the statement's text is searched only once. */
+    bool allows_filtering; /* the statement enables allow_filtering */
+    bool ordered, unique;  /* the plan guarantees a row order, or at most one row */
+    /* A term was used although it has the collation of another type, on the assumption that it is
+     * part of a row-value IN, (a, b) IN (SELECT ...). xFilter verifies this. */
+    bool assumes_row_value;
+    /* xFilter sets these after it has searched the statement's text and found no COLLATE that
+     * SQLite does not report, or no row-value IN. The text is then not searched again. */
     bool has_no_hidden_collation, has_no_row_value_in;
 };
 /* Returns a copy of the notes. `idx_str` must come from vtabi_best_index(). */

@@ -2,6 +2,9 @@
  * small and doubles, so that a statement with a LIMIT wastes few reads. One batch is consumed while
  * the next is in flight.
  *
+ * A lookup is the partition and clustering range that one xFilter call requests. Runahead is a
+ * second execution of a running statement that predicts the lookups of a join (prefetch.h).
+ *
  * 1. Prefetched rows are returned only for the lookup for which they were read.
  * 2. The connection must see its own writes, so a batch is discarded if the connection has written
  *    since the batch was requested.
@@ -14,12 +17,12 @@
 #include "base/schema/schema.h"
 
 enum {
-    READS_MAX = 16,
+    READS_MAX = 16,           /* concurrent reads per batch */
     ROWS_MAX = 64,            /* lookups per read */
     BATCH_MAX = 1024,         /* lookups per batch */
     LIMIT_MAX = 16,           /* largest LIMIT for which partitions are read together */
     BATCH_SIZE_MAX = 4 << 20, /* bytes of rows */
-    MISPREDICTIONS_MAX = 3,
+    MISPREDICTIONS_MAX = 3,   /* prefetching stops after this many wrong predictions */
     /* A runahead predicts WANTED_TIMES times the number of lookups so far, and at least
      * WANTED_MIN. */
     WANTED_MIN = 64,
@@ -32,7 +35,7 @@ enum {
 struct result {
     struct vtabi_lookup lookup;
     size_t at, end; /* byte offsets in the batch's `rows` */
-    bool complete;
+    bool complete;  /* all rows of the lookup are stored; otherwise the cursor reads them itself */
 };
 
 struct batch {
@@ -56,14 +59,15 @@ struct batch {
 };
 
 struct vtabi_prefetch {
-    struct vtabi_lookups lookups;
-    size_t next; /* index of the next expected lookup */
-    bool ended;  /* the predicted lookups are the statement's last */
+    struct vtabi_lookups lookups; /* the predicted lookups */
+    size_t next;                  /* index of the next expected lookup */
+    bool ended;                   /* the predicted lookups are the statement's last */
     unsigned mispredictions;
-    size_t window;
+    size_t window; /* most lookups in the next batch */
+    /* `now` is the batch being consumed and `then` the one in flight. Both point into `batches`. */
     struct batch batches[2], *now, *then;
-    const struct result *result; /* the result being returned */
-    struct base_reader rows;
+    const struct result *result;     /* the result being returned */
+    struct base_reader rows;         /* the rows of `result` that have not been returned yet */
     int64_t last_lookup_us;          /* time of the latest lookup */
     uint64_t waited_us, runahead_us; /* time since the latest runahead, and its duration */
 };
@@ -162,6 +166,7 @@ static int put_results(struct vtabi_prefetch *ahead, struct batch *batch)
     return BASE_OK;
 }
 
+/* Returns true if the lookup selects a single row. */
 static bool is_row(const struct result *result)
 {
     const struct base_range *range = &result->lookup.range;
@@ -318,6 +323,7 @@ static int collect_read(struct batch *batch, struct read *read, struct base_err 
     return BASE_OK;
 }
 
+/* Waits for the batch's reads, stores their rows, and chooses the size of the next batch. */
 static int batch_collect(struct vtabi_prefetch *ahead, struct batch *batch, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -344,6 +350,8 @@ static int batch_collect(struct vtabi_prefetch *ahead, struct batch *batch, stru
     return rc;
 }
 
+/* Returns true if the batch covers predicted lookup `at` and is still valid: the connection has not
+ * written since, and the consistency level is the same. */
 static bool is_current(const struct batch *batch, size_t at,
                        const struct vtabi_filter_call *filter_call)
 {

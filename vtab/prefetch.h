@@ -18,7 +18,9 @@ struct vtabi_lookup {
     struct base_slice pkey; /* empty if the request has no rows, or several partitions or ranges */
     struct base_range range;
 };
-/* A list of lookups in the order in which they are made. `bytes` holds their keys and bounds. */
+/* A list of lookups in the order in which they are made. `bytes` holds the partition key, lower
+ * bound and upper bound of each, one after the other. `places` has one entry per lookup, with its
+ * offset in `bytes` and the three lengths. */
 struct vtabi_lookups {
     struct base_buf bytes;
     struct vtabi_lookup_span {
@@ -40,17 +42,18 @@ void vtabi_lookups_fini(struct vtabi_lookups *lookups);
  * host->runahead points to it while the statement runs. */
 struct vtabi_runahead {
     struct vtabi_runahead *outer; /* the enclosing runahead, or NULL */
-    unsigned depth;
-    sqlite3_stmt *statement;
+    unsigned depth;               /* 1 for the outermost runahead */
+    sqlite3_stmt *statement;      /* the second copy of the statement, which is being executed */
+    /* The table, idxNum and idxStr of the cursor whose lookups are recorded. */
     const struct vtabi_table *table;
     int idx_num;
     const char *idx_str;
     /* `seen` counts the cursors with this plan so far; `ordinal` selects the one to record. */
     unsigned seen, ordinal;
-    uint64_t others; /* remaining budget of lookups that other cursors may execute */
-    uint64_t skip;   /* lookups to skip before recording starts */
-    size_t wanted;
-    struct vtabi_lookups *lookups;
+    uint64_t others;               /* remaining budget of lookups that other cursors may execute */
+    uint64_t skip;                 /* lookups to skip before recording starts */
+    size_t wanted;                 /* the runahead stops after recording this many lookups */
+    struct vtabi_lookups *lookups; /* receives the recorded lookups; not owned */
 };
 /* Returns true if this xFilter call must be recorded instead of executed. *ordinal is the cursor's
  * number among those with the same plan. It is assigned on the cursor's `first` call. */
@@ -63,8 +66,8 @@ int vtabi_runahead_record(struct vtabi_runahead *runahead, const struct vtabi_re
  * when the budget for such lookups is used up. */
 int vtabi_runahead_count_other(struct vtabi_runahead *runahead);
 /* Predicts up to `wanted` lookups that the running statement will make on the table with this plan,
- * and stores them in *out. They start at lookup number `skip`, which must equal `now`. Sets *ended
- * if no further lookups will follow.
+ * and stores them in *out. The first `skip` lookups are left out, and the next must equal `now`,
+ * the lookup that the real cursor is making. Sets *ended if no further lookups will follow.
  *
  * Returns false if there is no prediction. *too_early is then set if a later attempt may succeed:
  * the statement has already scanned more than `steps_max` rows, and runahead would repeat that
@@ -91,8 +94,8 @@ struct vtabi_filter_call {
     const struct vtabi_request *request;
 };
 /* Tries to serve an xFilter call from prefetched rows, allocating the prefetch state on first use.
- * If it sets *answered, vtabi_prefetch_next() returns the rows; otherwise the cursor must read them
- * itself. Returns NOMEM or the error of a read. */
+ * If it sets *prefetched, vtabi_prefetch_next() returns the rows; otherwise the cursor must read
+ * them itself. Returns NOMEM or the error of a read. */
 BASE_MUST int vtabi_prefetch_lookup(struct vtabi_prefetch **ahead,
                                     const struct vtabi_filter_call *filter_call, bool *prefetched,
                                     struct base_err *err);

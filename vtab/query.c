@@ -28,6 +28,7 @@ static void values_fini(struct values *v)
     base_buf_fini(&v->bytes);
 }
 
+/* Serializes the SQL arguments as the types of the statement's bind markers. */
 static int values_set(struct values *v, const struct node_query *query, int argc,
                       sqlite3_value **argv, struct base_err *err)
 {
@@ -73,6 +74,8 @@ static bool writes_rows(const struct node_query *query)
     return kind == CQL_INSERT || kind == CQL_UPDATE || kind == CQL_DELETE || kind == CQL_BATCH;
 }
 
+/* Executes the CQL text in argv[0] with the remaining arguments as bind values. Appends the result
+ * to `out`, and sets *rows if it consists of rows in JSON. */
 static int run_statement(struct vtabi_host *host, int argc, sqlite3_value **argv,
                          struct base_buf *out, bool *rows, struct base_err *err)
 {
@@ -135,13 +138,13 @@ struct query_table {
 struct query_cursor {
     sqlite3_vtab_cursor base; /* must be first */
     struct node_query *query;
-    const struct cql_result *result;
+    const struct cql_result *result; /* the current page; valid until the query runs again */
     struct values values;
     size_t value_count;
     struct base_buf paging_state, row;
-    uint32_t page_row; /* rows of the current page returned so far */
-    size_t at;
-    sqlite3_int64 number;
+    uint32_t page_row;    /* rows of the current page returned so far */
+    size_t at;            /* position of the next row in the page */
+    sqlite3_int64 number; /* rows returned so far, which serves as the rowid */
     bool eof;
 };
 enum { COLUMN_ROW, COLUMN_CQL, COLUMN_VALUES };
@@ -243,6 +246,7 @@ static int query_close(sqlite3_vtab_cursor *cursor)
     return SQLITE_OK;
 }
 
+/* Fetches the page that starts at c->paging_state. */
 static int run_page(struct query_cursor *c, struct base_err *err)
 {
     const struct query_table *table = (const struct query_table *)c->base.pVtab;

@@ -1,5 +1,8 @@
 /* Converts a plan and its xFilter arguments to partition keys and clustering slices.
  *
+ * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
+ * key search reads a text column's stored keys to find those that may equal an operand.
+ *
  * 1. Operands are converted exactly. An operand that equals no value of the column's type matches
  *    nothing, and neither does NULL. A range bound moves to the nearest value of the type (c < 7.5
  *    becomes c <= 7).
@@ -23,14 +26,15 @@ struct list {
     size_t first, count; /* range of `spans` */
     size_t found_count;  /* of these, how many a key search contributed */
 };
+/* The possible values of all key columns, and an iterator over their combinations. */
 struct lists {
     struct list *lists; /* one per key column */
     struct value_span {
         size_t at, len;
     } * spans; /* in request->values */
     size_t span_count, span_cap;
-    size_t *odometer;
-    struct base_slice *tuple;
+    size_t *odometer;         /* by key column: the index of its current value in its list */
+    struct base_slice *tuple; /* by key column: its current value */
 };
 
 void vtabi_request_init(struct vtabi_request *request)
@@ -52,6 +56,7 @@ void vtabi_request_fini(struct vtabi_request *request)
     *request = (struct vtabi_request){0};
 }
 
+/* Adds the key that occupies request->keys from offset `at` to the end to the keys to read. */
 static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 {
     int rc = base_array_reserve((void **)&request->parts, &request->part_cap,
@@ -113,6 +118,8 @@ static int add_span(struct vtabi_request *request, struct lists *lists, struct l
     return BASE_OK;
 }
 
+/* Adds an equality's operand to the list, unless it equals no value of the column's type. A
+ * floating-point zero adds both 0.0 and -0.0. */
 static int add_operand(struct vtabi_request *request, struct lists *lists, struct list *list,
                        const struct base_column *column, sqlite3_value *in, struct base_err *err)
 {
@@ -139,7 +146,7 @@ static bool is_literal(const struct vtabi_request *request, size_t argument)
     return argument < 64 && request->notes.literals >> argument & 1;
 }
 
-/* The list that receives the results of a key search. */
+/* The list to which a key column's values are added, and the context for doing so. */
 struct destination {
     struct vtabi_request *request;
     struct lists *lists;
@@ -244,6 +251,8 @@ static int check_text_lookup(const struct destination *to, const struct base_col
     return BASE_OK;
 }
 
+/* Fills the list from an argument that is one value, not a whole IN list. Returns INVALID if the
+ * lookup could produce a wrong result. */
 static int add_single(struct destination *to, const struct base_column *column, sqlite3_value *in,
                       size_t argument)
 {
@@ -344,6 +353,7 @@ static int fail_too_many_keys(struct base_err *err)
 
 /* Partitions. */
 
+/* Adds a partition key to the request for each combination of the first `n` lists. */
 static int build_partitions(struct vtabi_request *request, struct lists *lists, size_t n,
                             struct base_err *err)
 {
@@ -377,6 +387,7 @@ static int compare_parts(const void *a, const void *b, void *keys)
     return base_slice_compare(base_slice(data + x->at, x->len), base_slice(data + y->at, y->len));
 }
 
+/* Sorts the request's keys and removes duplicates. */
 static void sort_parts(struct vtabi_request *request)
 {
     size_t kept = 0;
@@ -464,6 +475,9 @@ struct range_span {
     size_t lo, lo_len, hi, hi_len;
 };
 
+/* Completes the slice for the clustering prefix that occupies `out` from offset `at`, and stores
+ * its location in *span. If `full` is set, the prefix is a whole clustering key and selects one
+ * row. `descending` is the order of the bounded column. */
 static int put_range(struct base_buf *out, size_t at, bool full, bool descending,
                      const struct bound *lower, const struct bound *upper, struct range_span *span)
 {
@@ -518,6 +532,7 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
     return BASE_OK;
 }
 
+/* Appends the encoding of the first `n` clustering values to request->bounds. */
 static int put_prefix(struct vtabi_request *request, const struct base_table *schema,
                       const struct base_slice *values, size_t n, struct base_err *err)
 {
@@ -530,6 +545,7 @@ static int put_prefix(struct vtabi_request *request, const struct base_table *sc
     return rc;
 }
 
+/* Builds one slice between the bounds for each combination of the clustering prefix's values. */
 static int build_slices(struct vtabi_request *request, struct lists *lists,
                         const struct base_table *schema, const struct vtabi_plan *plan,
                         const struct bound *lower, const struct bound *upper, struct base_err *err)
@@ -589,6 +605,7 @@ static int convert_bounds(const struct vtabi_request *request, const struct vtab
     return rc;
 }
 
+/* Builds the partition keys and slices of a PARTITION plan. */
 static int build_partition(struct vtabi_request *request, const struct base_table *schema,
                            const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                            struct base_err *err)

@@ -52,6 +52,8 @@ static int corrupt(const struct vtabi_row *row, const char *what, struct base_er
                         BASE_SLICE_ARG(row->binding->table->name), what);
 }
 
+/* Returns the value of the partition key column at `position`, decoding the key if the partition
+ * has changed. */
 static int partition_value(struct vtabi_row *row, uint32_t position, struct base_slice *value,
                            struct base_err *err)
 {
@@ -75,7 +77,8 @@ static int partition_value(struct vtabi_row *row, uint32_t position, struct base
 }
 
 /* Decodes the next clustering value and appends it to row->ck. If the key encoding is lossy
- * (decimal 1.00), the value comes from the originals that are stored in the row. */
+ * (decimal 1.00), the value comes from the row, which then stores the values as written (its
+ * `originals`). */
 static int clustering_next(struct vtabi_row *row, struct base_err *err)
 {
     const struct base_table *schema = row->binding->table;
@@ -100,6 +103,7 @@ static int clustering_next(struct vtabi_row *row, struct base_err *err)
     return rc;
 }
 
+/* Starts decoding the clustering values of the current row. */
 static int clustering_begin(struct vtabi_row *row, struct base_err *err)
 {
     row->ck_number = row->number;
@@ -137,9 +141,10 @@ static int clustering_value(struct vtabi_row *row, uint32_t position, struct bas
 
 /* Cells. */
 
-/* Indexes cells until column `id` is reached or passed, and sets *found to its slot or to NULL. The
- * loop uses a local iterator that stays in registers. Copying a struct that was just written field
- * by field would stall on the store buffer, which costs a third of a scan's time. */
+/* Fills the slots, which locate each column's cells, until column `id` is reached or passed, and
+ * sets *found to its slot or to NULL. The loop uses a local iterator that stays in registers.
+ * Copying a struct that was just written field by field would stall on the store buffer, which
+ * costs a third of a scan's time. */
 static int cells_find(struct vtabi_row *row, bool is_static, uint32_t id, struct vtabi_slot **found,
                       struct base_err *err)
 {
@@ -276,8 +281,8 @@ int vtabi_row_value(struct vtabi_row *row, const struct base_column *column,
 }
 
 /* The result of find_plain(), a fast path for a value among the first PLAIN_CELLS cells of a row
- * that has only a marker and cells. Most scans need no more, and filling the slots would cost them
- * more than it saves. */
+ * that has only a row marker and cells. Most scans need no more, and filling the slots would cost
+ * them more than it saves. PLAIN_UNKNOWN means that the caller must use cells_find(). */
 enum plain { PLAIN_UNKNOWN, PLAIN_NULL, PLAIN_FOUND };
 #define PLAIN_CELLS 6
 static inline enum plain find_plain(const struct vtabi_row *row, uint32_t id,

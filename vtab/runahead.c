@@ -2,6 +2,8 @@
  * Processors use the same technique while they wait for memory, and programs while they wait for
  * disks.
  *
+ * A lookup is the partition and clustering range that one xFilter call requests.
+ *
  * The statement's text is executed a second time from within xFilter. In that run the table returns
  * no rows and records each lookup. This code neither reads the query plan nor parses SQL, so
  * everything outside the table (joins, subqueries, functions, ORDER BY) behaves as in the real
@@ -165,6 +167,7 @@ static bool record_lookups(struct vtabi_runahead *runahead, const char *sql,
     return vtabi_lookup_compare(&first, now) == 0;
 }
 
+/* Returns true if the statement is running, read-only and not an EXPLAIN. */
 static bool is_candidate(sqlite3_stmt *statement)
 {
     return sqlite3_stmt_busy(statement) && sqlite3_stmt_readonly(statement) &&

@@ -13,7 +13,7 @@
 
 enum {
     COLUMN_ROW,
-    COLUMN_DONE,
+    COLUMN_DONE, /* fraction of the ring that has been read, from 0 to 1 */
     COLUMN_TABLE,
     COLUMN_SELECTED,
     COLUMN_CONDITION,
@@ -34,9 +34,9 @@ struct scan_table {
 struct scan_cursor {
     sqlite3_vtab_cursor base; /* must be first */
     struct node_scan *scan;
-    struct base_slice row;
-    double done;
-    sqlite3_int64 number;
+    struct base_slice row;         /* the current row as JSON; empty at the end */
+    double done;                   /* the value of COLUMN_DONE */
+    sqlite3_int64 number;          /* the current row's rowid */
     sqlite3_value *given[COLUMNS]; /* copies of the arguments, for xColumn */
 };
 
@@ -144,6 +144,7 @@ static int read_limit(sqlite3_value *value, const char *name, uint64_t *out, str
     return BASE_OK;
 }
 
+/* Opens the scan with the cursor's arguments and fetches its first row. */
 static int start(struct scan_cursor *c, struct base_err *err)
 {
     struct vtabi_host *host = ((struct scan_table *)c->base.pVtab)->host;

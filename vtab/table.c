@@ -1,6 +1,11 @@
 /* The virtual table module: creates, connects, renames and drops tables, and binds them to the
  * schema.
  *
+ * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
+ * table's columns to one snapshot of the CQL schema. A table in the definition form lists its
+ * columns. One in the attach form only names an existing CQL table, and a shadow table in the
+ * SQLite database records its columns.
+ *
  * 1. xConnect never fails because the data is unavailable. The columns then come from the
  *    definition's text or the shadow table, and the first use reports the error. DROP, RENAME and
  *    .schema work without the node.
@@ -78,6 +83,8 @@ static void binding_add_cell(struct vtabi_binding *b, int first, int column)
     b->cells[i] = column;
 }
 
+/* Returns STALE if the column was declared to SQLite with another type or collation than its CQL
+ * type needs. */
 static int check_declaration(const struct vtabi_table *table, const struct vtabi_declared *declared,
                              const struct base_column *column, struct base_err *err)
 {
@@ -92,8 +99,9 @@ static int check_declaration(const struct vtabi_table *table, const struct vtabi
                         BASE_SLICE_ARG(table->cql_name), sql_type, collation, table->name);
 }
 
-/* Returns a hash of the key columns in the high half, and their exact numbers in the low half,
- * because the numbers decide how many arguments xFilter reads. */
+/* Returns a fingerprint of the primary key. The high half is a hash of the key columns. The low
+ * half holds the exact counts of partition key and clustering columns, because they decide how many
+ * arguments xFilter reads. */
 static uint64_t compute_key_layout(const struct vtabi_binding *b)
 {
     const size_t partition_count = b->table->partition_key_count,
@@ -108,6 +116,8 @@ static uint64_t compute_key_layout(const struct vtabi_binding *b)
     return hash << 32 | partition_count << 16 | clustering_count;
 }
 
+/* Maps the declared columns to those of b->table by name. Returns STALE if a column's type or the
+ * primary key no longer matches the declaration. */
 static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table,
                         struct base_err *err)
 {
@@ -172,9 +182,10 @@ static int look_up_table(const struct vtabi_table *table, struct base_schema **s
     return *found ? BASE_OK : not_found(table, err);
 }
 
-/* Finds the table's link again: ringlet_open or ringlet_connect may have changed the default. An
- * innocuous table must not follow it while the schema is untrusted, because the views and triggers
- * of the database file would then reach data that do not belong to that file. */
+/* Finds the table's link again and checks access to it: ringlet_open or ringlet_connect may have
+ * changed the default link. A table that was declared SQLITE_VTAB_INNOCUOUS must not follow the
+ * default while the schema is untrusted, because the views and triggers of the database file would
+ * then reach data that do not belong to that file. */
 static int resolve_link(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link;
@@ -228,6 +239,8 @@ static int open_link_once(struct vtabi_link *link, bool is_planning, struct base
     return base_err_set(err, rc, "%s", base_err_message(&link->open_error, rc));
 }
 
+/* Opens the table's link and replaces its binding if the schema epoch has changed. `is_planning` is
+ * set for a call from xBestIndex. */
 static int bind_table(struct vtabi_table *table, bool is_planning, struct base_err *err)
 {
     if (BASE_UNLIKELY(!table->may_use_link || !table->link->node)) {
@@ -407,6 +420,7 @@ static void order_as_recorded(const struct vtabi_shadow *recorded, struct vtabi_
     }
 }
 
+/* Stores the declared columns and their names in the table. */
 static int keep_names(struct vtabi_table *table, const struct vtabi_declared *columns, int count)
 {
     table->columns =
@@ -419,6 +433,7 @@ static int keep_names(struct vtabi_table *table, const struct vtabi_declared *co
     return BASE_OK;
 }
 
+/* Appends a "did you mean" suggestion to the error, if there is one. */
 static void suggest(const struct vtabi_table *table, const struct vtabi_definition *definition,
                     struct base_err *err)
 {
@@ -488,6 +503,8 @@ static bool is_self_contained(const struct vtabi_table *table)
            ((file && file[0]) || strcmp(table->schema, "main") == 0);
 }
 
+/* Does the work of xCreate, if `create` is set, or of xConnect: parses the definition, finds the
+ * columns and declares them to SQLite. */
 static int table_setup(struct vtabi_table *table, int argc, const char *const *argv, bool create,
                        struct base_err *err)
 {

@@ -1,5 +1,8 @@
 /* SQL transactions. All tables of a link share one transaction of its session.
  *
+ * A link is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
+ * becomes a participant of the transaction.
+ *
  * The code relies on these facts about SQLite, which tests/sql/cases/transactions.sql and
  * late_busy.sql demonstrate:
  * 1. xSync may fail but xCommit may not, so the batch is applied at the last xSync.
@@ -20,6 +23,7 @@
 
 #include "base/schema/schema.h"
 
+/* Discards the reads of transactional tables that the session has recorded for validation. */
 static void discard_reads(struct vtabi_link *link)
 {
     if (link->session && !node_is_forked(link->node))

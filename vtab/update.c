@@ -1,6 +1,9 @@
 /* INSERT, UPDATE and DELETE (xUpdate). Each call writes one row as one mutation, or as two if the
  * row's key changes.
  *
+ * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
+ * row "moves" when an UPDATE changes its primary key.
+ *
  * 1. Everything is converted and built before anything is written, so a row that fails has no
  *    effect. This is necessary because SQLite opens no savepoint around single-row statements.
  * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
@@ -99,6 +102,7 @@ static bool is_conditional_insert(const struct vtabi_write *w)
                          w->conflict == SQLITE_ROLLBACK);
 }
 
+/* Sets the write's consistency level from the value of the hidden column. */
 static int set_level(struct vtabi_write *w, sqlite3_value *value)
 {
     const char *text = (const char *)sqlite3_value_text(value);
@@ -111,6 +115,8 @@ static int set_level(struct vtabi_write *w, sqlite3_value *value)
     return BASE_OK;
 }
 
+/* Chooses the write's consistency level. In order of precedence, it is the hidden column's value,
+ * the level of the scan that found the row (except for INSERT), or the connection's default. */
 static int set_consistency(struct vtabi_write *w)
 {
     int scan = w->insert ? -1 : w->table->scan_consistency;
@@ -125,6 +131,8 @@ static int set_consistency(struct vtabi_write *w)
     return rc;
 }
 
+/* Sets the write's timestamp, TTL and consistency level from their defaults and the hidden
+ * columns. */
 static int set_hidden(struct vtabi_write *w)
 {
     w->now_s = node_now_s(w->table->link->node);
@@ -200,6 +208,8 @@ static int key_value(struct vtabi_write *w, int column)
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
 
+/* Builds the new row's partition key in the writer: serialized in `pk`, and with its token in
+ * `pkey`. */
 static int build_pkey(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->w;
@@ -232,8 +242,8 @@ static int build_pkey(struct vtabi_write *w)
     return rc;
 }
 
-/* Builds the clustering key. If its encoding is lossy, also keeps the original values in
- * `originals`. */
+/* Builds the new row's clustering key. If its encoding is lossy, as for the decimal 1.50, also
+ * keeps the values as written in `originals`. */
 static int build_ckey(struct vtabi_write *w)
 {
     struct vtabi_writer *b = w->w;
@@ -468,6 +478,7 @@ static int delete (struct vtabi_write *w, sqlite3_value *k)
 
 /* UPDATE. */
 
+/* Returns true if the statement assigns a primary key column. */
 static bool names_key_column(const struct vtabi_write *w)
 {
     for (size_t i = 0; i < w->schema->partition_key_count; i++)
@@ -489,7 +500,7 @@ static bool has_lossy_clustering(const struct base_table *schema)
     return false;
 }
 
-/* Returns INVALID if the row cannot get the key in w->w without losing something. */
+/* Returns INVALID if the row cannot move to the new key in the writer without losing something. */
 static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey)
 {
     const char *reason = NULL;
@@ -506,7 +517,7 @@ static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey
                   : BASE_OK;
 }
 
-/* Records the key in w->w, to which UPDATE OR REPLACE moves a row. */
+/* Records the new key in the writer as one to which UPDATE OR REPLACE has moved a row. */
 static int remember_replaced(struct vtabi_write *w)
 {
     struct base_buf *key = &w->w->value;
@@ -573,7 +584,8 @@ static int update_cells(struct vtabi_write *w, struct base_slice pkey, struct ba
         rc = base_err_set(w->err, BASE_E_INVALID,
                           "%s: cannot set regular columns of a row that has only static values",
                           w->table->name);
-    /* Where every column is passed, SET v = v looks the same as not assigning v. */
+    /* Older versions of SQLite pass every column to UPDATE ... FROM, so SET v = v looks the same as
+     * not assigning v. */
     if (rc == BASE_OK && !wrote && !wrote_static && w->image.len &&
         (w->has_ttl || w->has_writetime))
         rc = base_err_set(w->err, BASE_E_INVALID,

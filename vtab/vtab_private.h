@@ -7,7 +7,13 @@
  *    reference to the binding it started with, so a schema change never frees memory that it uses.
  *  - cursor: one scan.
  *
- * All of them belong to one connection, whose mutex serializes access to them. */
+ * All of them belong to one connection, whose mutex serializes access to them.
+ *
+ * A declared index is a column's position in the table as it is declared to SQLite. User columns
+ * are those of the CQL table; the others are hidden. The hidden column ringlet_key holds a row's
+ * encoded partition key and clustering key, and is the primary key that SQLite sees. A table in the
+ * definition form lists its columns in CREATE VIRTUAL TABLE, whereas one in the attach form only
+ * names an existing CQL table. */
 #ifndef VTAB_PRIVATE_H
 #define VTAB_PRIVATE_H
 
@@ -68,10 +74,12 @@ struct vtabi_link {
     struct node_read *probe; /* xUpdate's single-row read; reused to avoid allocation */
     struct base_read probe_cmd;
     struct base_range probe_range;
-    bool probing;                 /* `probe` is open */
+    bool probing;                 /* `probe` is open; it reads with `probe_cmd` and `probe_range` */
     unsigned cursor_count;        /* cursors that hold a read of this session */
     struct node_read *spare_read; /* left by a closed cursor for reuse */
-    /* The transaction that all tables of the link share (txn.c). */
+    /* The transaction that all tables of the link share (txn.c): the number of tables that take
+     * part, how many of them have had xSync in the current attempt to commit, and the number of
+     * that attempt. */
     unsigned joined_count, synced_count, sync_round;
     int savepoint_count; /* the session has SQLite's savepoints below this level */
     bool has_updated;    /* xUpdate has been called in this transaction */
@@ -90,40 +98,47 @@ struct vtabi_host {
     bool confined;                   /* by vtab_confine: SQL can reach only the default link */
     bool is_listing_tables;          /* prevents recursion in access.c */
     bool has_stale_plans;            /* a prepared statement may have a plan that cannot run */
+    /* The connection's default consistency levels (BASE_CL_*). */
     int consistency, serial_consistency;
-    bool unlogged;
-    struct vtabi_marker marker;   /* of the explicit transaction that last read without writing */
-    struct vtabi_link *enlisting; /* the link that ringlet_enlist is about to join */
-    bool prefetches_joins;        /* set by ringlet_join_prefetch() */
-    int encoding;                 /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
-    uint64_t uuid_ticks;          /* timestamp of the last timeuuid, in 100 ns units */
-    int64_t probed_us;            /* time of the last check for an interrupt */
-    uint64_t write_count;         /* counts operations that may have changed rows of any table */
+    bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
+    /* detects the end of the explicit transaction that last read without writing */
+    struct vtabi_marker marker;
+    /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
+    struct vtabi_link *enlisting;
+    bool prefetches_joins;           /* set by ringlet_join_prefetch() */
+    int encoding;                    /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
+    uint64_t uuid_ticks;             /* timestamp of the last timeuuid, in 100 ns units */
+    int64_t probed_us;               /* time of the last check for an interrupt */
+    uint64_t write_count;            /* counts operations that may have changed rows of any table */
     struct vtabi_runahead *runahead; /* set during runahead execution (prefetch.h) */
 };
 
 struct vtabi_binding {
     unsigned refs;
-    struct base_schema *schema;
-    const struct base_table *table;
-    const struct base_column **columns; /* by declared index; NULL if the column was dropped */
-    int *partition;                     /* declared index of each partition key column */
-    int *clustering;                    /* declared index of each clustering column */
-    int *by_id;                         /* column id → declared index, or -1 */
-    uint32_t id_count;
-    int *cells; /* declared indices of static and regular columns, ascending by column id */
+    struct base_schema *schema;     /* the snapshot; the binding holds a reference */
+    const struct base_table *table; /* the CQL table in `schema` */
+    /* by declared index minus `column_first`; NULL if the column was dropped */
+    const struct base_column **columns;
+    int *partition;    /* declared index of each partition key column */
+    int *clustering;   /* declared index of each clustering column */
+    int *by_id;        /* column id → declared index, or -1 */
+    uint32_t id_count; /* length of `by_id` */
+    int *cells;        /* declared indices of static and regular columns, ascending by column id */
     int cell_count;
-    bool has_static;
+    bool has_static; /* one of the declared columns is static */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
     struct node_replicas *replicas; /* for plan descriptions; NULL if not fetched or unavailable */
-    bool replicas_requested;
+    bool replicas_requested;        /* fetching `replicas` has been tried */
 };
 
 struct vtabi_row;
 struct cursor; /* cursor.c */
 
-/* Scratch buffers for building a write. They are reused to avoid allocation. */
+/* Scratch buffers for building a write. They are reused to avoid allocation. `pk` is the serialized
+ * partition key, `pkey` the token and that key in comparable form, and `ckey` the clustering key.
+ * `originals` holds the clustering values as written if `ckey` does not preserve them, as for the
+ * decimal 1.50. */
 struct vtabi_writer {
     struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation, condition;
 };
@@ -155,28 +170,30 @@ struct vtabi_table {
     char *schema, *name;     /* the SQLite database and table names */
     struct base_arena arena; /* holds the parsed definition */
     struct base_slice keyspace, cql_name;
-    struct base_slice node_dir; /* node='…', or empty */
+    /* the option node='…', which is a directory or a cluster's URL; empty if absent */
+    struct base_slice node_dir;
     bool renames;               /* the definition names the CQL table, so RENAME is allowed */
     bool attached;              /* attach form; a shadow table records the columns */
     bool long_names;            /* short_names='no' */
     struct base_slice *columns; /* names of the declared user columns */
     const struct vtabi_declared *declared; /* the same columns with their types and collations */
-    int column_count;
-    int column_first; /* declared index of the first user column */
+    int column_count;                      /* number of user columns */
+    int column_first;                      /* declared index of the first user column */
     int column_image; /* the row as it was read, for UPDATE ... FROM (vtab/sqlite/update_from.h) */
-    int column_key;
+    int column_key;   /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
     struct base_slice allow_name;                       /* "allow_filtering" or its long name */
-    /* Transaction state. */
+    /* The table takes part in its link's transaction, and has been written in it. */
     bool joined, wrote;
-    bool may_write; /* the read-only check passed for the current transaction */
-    unsigned sync_round;
+    bool may_write;       /* the read-only check passed for the current transaction */
+    unsigned sync_round;  /* the link's `sync_round` at this table's last xSync, or 0 */
     int scan_consistency; /* level of the latest scan, which the writes that follow it inherit */
     /* Whether an UPDATE ... FROM has started writing since the latest scan, and the rows it has
      * updated. */
     bool updates_from;
     struct vtabi_key_set updated_keys;
-    struct vtabi_key_set replaced_keys; /* targets of UPDATE OR REPLACE moves since that scan */
+    /* keys to which UPDATE OR REPLACE has moved rows since that scan */
+    struct vtabi_key_set replaced_keys;
     /* What UPDATE has added to each static counter since the latest scan, by partition. */
     struct vtabi_key_set static_increments;
     struct vtabi_writer writer;
@@ -232,6 +249,7 @@ BASE_MUST int vtabi_host_default(struct vtabi_host *host, bool create, struct vt
 
 /* access.c: what table definitions may reach. */
 
+/* Which SQL may use a link through a table. */
 enum vtabi_access {
     VTABI_ACCESS_NONE,
     VTABI_ACCESS_DIRECT, /* for the application's statements, but not for views and triggers */
@@ -256,12 +274,15 @@ void vtabi_reconnect_tables(struct vtabi_host *host);
 
 /* define.c: arguments and declarations. */
 
+/* The parsed arguments of CREATE VIRTUAL TABLE. */
 struct vtabi_definition {
     struct base_slice keyspace, table; /* the CQL names */
+    /* The options node= and with=, and the text of the column definitions. Each is empty if
+     * absent. */
     struct base_slice node_dir, with, columns;
-    bool attach; /* attach form, as in ringlet(lab.readings) */
-    bool names_table;
-    bool long_names; /* hidden columns have only their long names */
+    bool attach;      /* attach form, as in ringlet(lab.readings) */
+    bool names_table; /* `table` was specified instead of taken from the virtual table's name */
+    bool long_names;  /* hidden columns have only their long names */
 };
 /* Parses the arguments of CREATE VIRTUAL TABLE. The slices in *out are allocated in `arena`. */
 BASE_MUST int vtabi_define_parse(struct base_arena *arena, int argc, const char *const *argv,
@@ -288,8 +309,9 @@ const char *vtabi_sql_type(const struct base_type *type);
 BASE_MUST int vtabi_declare(struct vtabi_table *table, const struct vtabi_declared *columns,
                             int count, struct base_err *err);
 
-/* define.c: the shadow table NAME_columns. For a table that has none, these functions do nothing.
- * They return EXISTS if another object has the name that the shadow table needs. */
+/* define.c: the shadow table NAME_columns, which records the declared columns of a table in the
+ * attach form. For a table that has none, these functions do nothing. They return EXISTS if another
+ * object has the name that the shadow table needs. */
 
 struct vtabi_shadow {
     struct vtabi_declared *columns; /* in the table's arena */
@@ -336,12 +358,12 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
 
 struct vtabi_filter {
-    int column;             /* declared index */
-    char op;                /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
-    bool always, never;     /* constant result for all non-NULL values */
-    bool ignored;           /* with this operand, the term is left to SQLite */
-    struct base_buf values; /* the serialized operands, concatenated */
-    struct base_slice *operands;
+    int column;                  /* declared index */
+    char op;                     /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
+    bool always, never;          /* the filter matches every non-NULL value, or none */
+    bool ignored;                /* with this operand, the term is left to SQLite */
+    struct base_buf values;      /* the serialized operands, concatenated */
+    struct base_slice *operands; /* point into `values`; only IN can have other than one */
     size_t operand_count;
 };
 /* Builds `count` filters from idxStr and the arguments. The caller frees *filters with
@@ -380,8 +402,10 @@ bool vtabi_may_compare_as_number(const struct vtabi_table *table, const struct b
 /* Returns the storage class (SQLITE_*) of a second way to write the type's values, which SQLite
  * cannot compare with the first: TEXT 'true' for a boolean. Returns 0 if there is none. */
 int vtabi_alternative_class(const struct base_type *type);
-/* Places a comparison's operand among the column's values, as base_operand_from_sql does, after
- * applying the column's affinity to `in`. Appends the serialized value to `out`. */
+/* Converts a comparison's operand to the column's type, after applying the column's affinity to
+ * `in`. As with base_operand_from_sql(), *operand tells whether the operand is a value of the type,
+ * lies between two values, or lies below or above all of them. Appends the serialized value to
+ * `out`. */
 BASE_MUST int vtabi_operand(const struct vtabi_table *table, const struct base_column *column,
                             sqlite3_value *in, enum base_operand *operand, struct base_buf *out,
                             struct base_err *err);
@@ -397,6 +421,7 @@ struct vtabi_span {
     /* `at` and `len` locate a key in `keys`. Its first `pkey_len` bytes are the partition key. */
     size_t at, len, pkey_len;
 };
+/* The keys and clustering ranges that one xFilter call reads. */
 struct vtabi_request {
     /* The cursor sets these two before it builds the request. */
     struct vtabi_plan_notes notes;
@@ -406,6 +431,8 @@ struct vtabi_request {
     struct vtabi_key_search *search; /* the latest key search of this statement, or NULL */
     /* Bit i is set if this statement looked up text key column i by a number, or by a text. */
     uint64_t by_number, by_text;
+    /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
+     * `ranges`. */
     struct base_buf values, keys, bounds;
     struct vtabi_span *parts; /* partition keys (row keys in a KEY plan), ascending */
     size_t part_count, part_cap;
@@ -458,7 +485,7 @@ int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
 void vtabi_cursor_free(struct cursor *cursor); /* frees a spare cursor; accepts NULL */
 int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
 
-/* row.c: one live row, decoded column by column. */
+/* row.c: one live row, decoded column by column. A slot locates one column's cells in the row. */
 
 struct vtabi_slot {
     uint64_t number;         /* number of the row for which this slot is valid */
@@ -468,17 +495,19 @@ struct vtabi_slot {
 };
 struct vtabi_row {
     const struct vtabi_binding *binding;
-    struct base_live_row live;
-    uint64_t number; /* row sequence number; data decoded under another number is stale */
-    /* Partition key values, decoded once per partition. */
+    struct base_live_row live; /* the current row in encoded form */
+    uint64_t number;           /* row sequence number; data decoded under another number is stale */
+    /* Partition key values, decoded once per partition. `pkey` is a copy of the encoded key, `pk`
+     * is its serialized form, and `pk_values` point into `pk`. */
     struct base_buf pkey, pk;
     struct base_slice *pk_values;
-    bool pk_known;
+    bool pk_known; /* `pk_values` are valid for `pkey` */
     /* Clustering values, decoded up to the last one requested. */
     struct base_buf ck;
-    size_t *ck_ends;
-    size_t ck_known;
-    struct base_reader ck_reader;
+    size_t *ck_ends;              /* value i occupies [ck_ends[i], ck_ends[i + 1]) of `ck` */
+    size_t ck_known;              /* number of values decoded so far */
+    struct base_reader ck_reader; /* the values that remain to be decoded */
+    /* `ck_reader` reads the values as written from the row, because the key is lossy */
     bool ck_original;
     uint64_t ck_number; /* number of the row for which they are valid */
     /* Progress of indexing the cells, up to the last one requested: [0] regular, [1] static. */
@@ -488,6 +517,8 @@ struct vtabi_row {
         uint64_t number; /* number of the row for which this is valid */
     } cells[2];
     struct vtabi_slot *slots; /* by column id */
+    /* `scratch` holds temporary conversions, and `value` an assembled collection or a counter's
+     * sum. */
     struct base_buf scratch, value;
 };
 /* Initializes a row decoder. It borrows `binding`. Returns NOMEM on failure. */
@@ -523,14 +554,14 @@ struct vtabi_write {
     struct vtabi_table *table;
     const struct vtabi_binding *binding;
     const struct base_table *schema;
-    struct vtabi_writer *w;
-    sqlite3_value **argv; /* the new row's values by declared column; NULL for DELETE */
+    struct vtabi_writer *w; /* the table's scratch buffers */
+    sqlite3_value **argv;   /* the new row's values by declared column; NULL for DELETE */
     bool insert;
     struct base_slice image;     /* UPDATE ... FROM: the row as the statement read it, or empty */
     bool has_ttl, has_writetime; /* the statement assigns the hidden column */
     int conflict;                /* SQLite's conflict mode, such as SQLITE_REPLACE */
-    int64_t ts, now_s;
-    int32_t ttl;
+    int64_t ts, now_s; /* The write timestamp in microseconds, and the current time in seconds. */
+    int32_t ttl;       /* in seconds; 0 if the cells do not expire */
     int consistency;
     bool local_serial;          /* a conditional insert (LWT) uses LOCAL_SERIAL */
     struct vtabi_row *old;      /* the existing row, if it was read */
@@ -551,12 +582,13 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column);
 /* Prefixes the error's text with "table.column: " and returns rc. */
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
 /* These build w->w->row or w->w->static_row from the assigned columns. They set *wrote, and leave
- * the buffer empty if there is nothing to write. With `marker` the row is a whole new one: that of
- * an INSERT, or w->old under a new key. */
+ * the buffer empty if there is nothing to write. If `marker` is set, the row is a whole new one
+ * with a row marker (its primary key liveness): that of an INSERT, or w->old under a new key. */
 BASE_MUST int vtabi_build_row(struct vtabi_write *w, bool marker, bool *wrote);
 BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
-/* Checks the row that vtabi_build_row has built from w->old. Returns INVALID if its lifetime
- * depends on an expiry time that the backend did not report, and CORRUPT if it is malformed. */
+/* Checks the row that vtabi_build_row() has built from w->old for an UPDATE of the primary key.
+ * Returns INVALID if its lifetime depends on an expiry time that the backend did not report, and
+ * CORRUPT if it is malformed. */
 BASE_MUST int vtabi_check_moved_lifetime(const struct vtabi_write *w);
 /* These build the tombstones for a row, and for a partition's static values. */
 BASE_MUST int vtabi_build_row_deletion(struct vtabi_write *w);
@@ -573,7 +605,7 @@ BASE_MUST int vtabi_counters_put(struct vtabi_row *row, const struct vtabi_table
 BASE_MUST int vtabi_counters_check(const struct vtabi_table *table, sqlite3_value **argv,
                                    int conflict, struct base_err *err);
 
-/* update.c. */
+/* update.c: implements xUpdate. */
 
 int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid);
 
@@ -585,7 +617,9 @@ BASE_MUST int vtabi_txn_join(struct vtabi_table *table, struct base_err *err);
 /* Removes the table from its link's transaction. When the last table leaves, the transaction ends,
  * and any writes that were not applied are discarded. */
 void vtabi_txn_leave(struct vtabi_table *table);
-/* The callback for node_session_on_transactional_access. `link` is a struct vtabi_link. */
+/* Prepares the link's transaction for a read or write of a transactional table, and sets which
+ * reads the session records for validation. It is the callback for
+ * node_session_on_transactional_access(). `link` is a struct vtabi_link. */
 BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err *err);
 /* Discards the reads that an autocommit SELECT has recorded. Call it when the statement ends. */
 void vtabi_txn_end_statement(struct vtabi_link *link);
@@ -603,8 +637,11 @@ BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_e
 /* Stands in for xBegin before the first write to a table that the transaction has created. Returns
  * an SQLite result code. */
 int vtabi_txn_begin_created(sqlite3_vtab *vtab);
-/* Registers the module ringlet_enlist. Returns an SQLite result code. */
+/* Registers ringlet_enlist, an internal table through which a link joins the SQL transaction when
+ * none of its tables is written. Returns an SQLite result code. */
 int vtabi_txn_register(struct vtabi_host *host);
+/* The transaction methods of the module, from xBegin to xRollbackTo. They return SQLite result
+ * codes. */
 int vtabi_txn_begin(sqlite3_vtab *vtab);
 int vtabi_txn_sync(sqlite3_vtab *vtab);
 int vtabi_txn_commit(sqlite3_vtab *vtab);
@@ -618,9 +655,13 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level);
 /* Returns the host on which one of the extension's SQL functions is being called. */
 struct vtabi_host *vtabi_function_host(sqlite3_context *context);
 int vtabi_functions_register(struct vtabi_host *host);
-/* Deletes the functions that a confined connection must not have. Returns an SQLite result code. */
+/* Deletes the functions that a connection must not have after vtab_confine(). Returns an SQLite
+ * result code. */
 int vtabi_functions_confine(struct vtabi_host *host);
+/* Implements the SQL function ringlet_import. */
 void vtabi_import(sqlite3_context *context, int argc, sqlite3_value **argv);
+/* Registers ringlet_tables and the other eponymous tables that describe the node. Returns an SQLite
+ * result code. */
 int vtabi_tables_register(struct vtabi_host *host);
 
 /* query.c: CQL statements with bound values. */

@@ -39,8 +39,8 @@ static void push_chain(struct base_hash_table *table, struct base_hash_entry *ch
     }
 }
 
-/* Doubles the number of buckets, unless memory is short. The size cannot overflow, because the
- * entries, which are in memory already, take about half as much. */
+/* Doubles the number of buckets, unless memory is short. The size cannot overflow: the new array is
+ * only about twice as large as the entries, which are already in memory. */
 static void grow_table(struct base_hash_table *table)
 {
     struct base_hash_table old = *table;

@@ -48,6 +48,7 @@ static struct base_timer_entry *meld_siblings(struct base_timer_entry *list)
     return root;
 }
 
+/* Merges the tree at `root`, which may be NULL, into the heap. */
 static void add_subheap(struct base_timer_heap *heap, struct base_timer_entry *root)
 {
     heap->first = meld_heaps(heap->first, root);

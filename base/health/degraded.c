@@ -1,4 +1,6 @@
-/* The table of degraded states (base/health/degraded.h). */
+/* The table of degraded states (base/health/degraded.h). Each row has the state's name, the error
+ * with which /readyz fails, a generic cause and the remedy. A fenced range is one in which this
+ * replica may have lost data. */
 #include "base/health/degraded.h"
 
 #include <stdio.h>

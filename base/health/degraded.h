@@ -15,39 +15,63 @@
 
 /* The values are bit numbers in gossip messages. Never renumber a released state. */
 enum base_degraded_state {
+    /* The store stopped writing after a failed write and needs a restart. */
     BASE_DEGRADED_STORE_STOPPED,
-    BASE_DEGRADED_DISK_FULL,
-    BASE_DEGRADED_DISK_STALLED,
+    BASE_DEGRADED_DISK_FULL,    /* The disk is full. Writes are rejected and reads continue. */
+    BASE_DEGRADED_DISK_STALLED, /* A disk operation has not returned for a long time. */
+    /* A flush, compaction or index build is failing and being retried. */
     BASE_DEGRADED_MAINTENANCE_FAILING,
-    BASE_DEGRADED_ISOLATED,
-    BASE_DEGRADED_METADATA_STALE,
+    BASE_DEGRADED_ISOLATED,       /* No other member has responded since this node started. */
+    BASE_DEGRADED_METADATA_STALE, /* This node's schema and ring are behind the cluster's. */
+    /* A listener cannot accept connections for lack of file descriptors or memory. */
     BASE_DEGRADED_CONNECTIONS_REFUSED,
+    /* A range in which this replica may have lost data cannot be fetched again from the other
+     * replicas. */
     BASE_DEGRADED_HEALING_BLOCKED,
+    /* The node has lost Paxos state, so it does not vote in the lightweight transactions of some
+     * partitions. */
     BASE_DEGRADED_PAXOS_ABSTAINING,
+    /* Some token ranges are fenced, that is, marked as possibly incomplete on this replica, because
+     * files are corrupt or missing. */
     BASE_DEGRADED_DATA_FENCED,
+    /* The node started from an old copy of its data directory and must rebuild its data from the
+     * other members. */
     BASE_DEGRADED_DATA_TOO_OLD,
+    /* Outdated or corrupt files were moved to the store's set_aside directory, where they remain
+     * until the operator deletes them. */
     BASE_DEGRADED_DATA_SET_ASIDE,
+    /* This node's metadata log (the history of schema and membership changes) conflicts with
+     * another member's. */
     BASE_DEGRADED_DIVERGED,
+    /* Another member cannot open a connection to this node, so this node does not take over any
+     * ranges. */
     BASE_DEGRADED_UNREACHABLE,
+    /* The node has probably formed a new cluster instead of joining the existing one of the same
+     * name. */
     BASE_DEGRADED_SECOND_CLUSTER,
+    /* A certificate, key or CA file cannot be reloaded. The previous certificates remain in use. */
     BASE_DEGRADED_CERTIFICATE_RELOAD_FAILING,
+    /* A TLS certificate has expired, is not yet valid or is not from the cluster's CA. */
     BASE_DEGRADED_CERTIFICATE_INVALID,
-    BASE_DEGRADED_CERTIFICATE_EXPIRING,
+    BASE_DEGRADED_CERTIFICATE_EXPIRING, /* A TLS certificate expires within 30 days. */
     BASE_DEGRADED_COUNT
 };
 
+/* The fixed description of one state. */
 struct base_degraded_info {
-    const char *name;   /* the metric's label and the name in `status` */
-    int ready_code;     /* the BASE_E_* with which /readyz fails; BASE_OK: the node stays ready */
-    const char *cause;  /* in general terms, for other members, which know only the state */
+    const char *name; /* the metric's label and the name in `status` */
+    int ready_code;   /* the BASE_E_* with which /readyz fails; BASE_OK: the node stays ready */
+    /* a generic cause, shown by other members, which receive only the state's bit */
+    const char *cause;
     const char *remedy; /* a full sentence for the operator */
 };
 extern const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT];
 
 /* A report. A zeroed struct is the report of a healthy node. */
 struct base_degraded {
-    uint32_t states;                       /* bit i is set while state i holds */
-    char causes[BASE_DEGRADED_COUNT][320]; /* of the states that hold; truncated to fit */
+    uint32_t states; /* bit i is set while state i holds */
+    /* the specific cause of each state that holds; truncated to fit */
+    char causes[BASE_DEGRADED_COUNT][320];
 };
 
 static inline bool base_degraded_has(uint32_t states, enum base_degraded_state state)

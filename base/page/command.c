@@ -121,6 +121,7 @@ static bool is_valid_pkey(struct base_slice pkey)
     return pkey.len >= 10 && pkey.len <= BASE_PKEY_LEN_MAX && base_pkey_len(pkey) == pkey.len;
 }
 
+/* Returns whether `ckey` has a valid length and ends with a position byte. */
 static bool is_valid_ckey(struct base_slice ckey)
 {
     if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
@@ -129,6 +130,7 @@ static bool is_valid_ckey(struct base_slice ckey)
     return end == BASE_KEY_BEFORE || end == BASE_KEY_AT || end == BASE_KEY_AFTER;
 }
 
+/* Decodes the token range and start key if `range` is set, and otherwise the partition key. */
 static bool get_key_range(struct base_reader *in, bool range, struct base_read *cmd)
 {
     uint64_t after, upto;
@@ -177,6 +179,7 @@ static int get_slices(struct base_reader *in, struct base_arena *arena, struct b
     return BASE_OK;
 }
 
+/* Decodes the truncation time, the read time, the page limits and the tombstone purge time. */
 static bool get_limits(struct base_reader *in, struct base_command *out)
 {
     uint64_t truncated, now, rows, partition_rows, bytes, gc_before;
@@ -244,6 +247,8 @@ static bool get_row_keys(struct base_reader *in, struct base_slice *out)
     return true;
 }
 
+/* Decodes the position to resume after, which must lie within the command's partition or token
+ * range. */
 static bool get_position(struct base_reader *in, struct base_command *out)
 {
     if (!base_get_bytes(in, &out->after_pkey) || !base_get_bytes(in, &out->after_ckey) ||

@@ -32,6 +32,7 @@ struct base_command {
     bool subrange_digests;
     /* Return the number of index matches for each filter in `index` instead of the page. */
     bool count;
+    /* The filters that the replica answers from its secondary indexes, if `by_index` is set. */
     const struct base_filter *index;
     size_t index_count;
 };

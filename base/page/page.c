@@ -61,6 +61,8 @@ static bool get_record(struct base_reader *in, struct record *out)
     return false;
 }
 
+/* Returns whether `ckey` has a valid length and is the position of a row (if `at` is set) or of a
+ * range bound (otherwise). */
 static bool ckey_is(struct base_slice ckey, bool at)
 {
     if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
@@ -69,6 +71,7 @@ static bool ckey_is(struct base_slice ckey, bool at)
     return at ? position == BASE_KEY_AT : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
 }
 
+/* Compares two clustering keys in the direction of the read. */
 static int in_order(struct base_slice a, struct base_slice b, bool reversed)
 {
     int c = base_slice_compare(a, b);
@@ -89,15 +92,19 @@ static struct base_slice closing_key(struct base_slice ckey, bool reversed, uint
 
 struct validator {
     bool reversed, in_partition, has_content;
+    /* the last partition key, and the last clustering key in that partition */
     struct base_slice pkey, ckey;
-    struct base_deletion open;
+    struct base_deletion open; /* the range tombstone that is open at the last position */
 };
 
+/* Returns whether the current partition, if any, may end here: it is not empty and has no open
+ * range tombstone. */
 static bool leave_partition(const struct validator *c)
 {
     return !c->in_partition || (c->has_content && base_deletion_is_none(c->open));
 }
 
+/* Validates a partition record and makes it the current partition. */
 static bool check_partition(struct validator *c, const struct record *record)
 {
     if (!leave_partition(c) || base_pkey_len(record->pkey) != record->pkey.len ||
@@ -116,6 +123,7 @@ static bool check_partition(struct validator *c, const struct record *record)
     return true;
 }
 
+/* Validates a row or a range tombstone marker, including its order in the partition. */
 static bool check_item(struct validator *c, const struct record *record)
 {
     if (!c->in_partition || !ckey_is(record->ckey, record->tag == BASE_PAGE_ROW) ||
@@ -247,7 +255,7 @@ struct page_source {
     struct base_slice upto_pkey, closing;
     bool in_last; /* the current partition is `upto_pkey` */
     struct base_deletion open;
-    uint8_t key[];
+    uint8_t key[]; /* storage for `upto_pkey` and `closing` */
 };
 
 static int fail_corrupt(struct page_source *s, struct base_err *err)
@@ -388,6 +396,7 @@ static int narrow_slices(const struct base_read *cmd, struct base_slice at,
     return BASE_OK;
 }
 
+/* Sets `*range` to the part of the range read `cmd` that follows the partition `pkey`. */
 static int rest_of_range(const struct base_read *cmd, struct base_slice pkey,
                          struct base_arena *arena, struct base_read *range)
 {

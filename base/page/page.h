@@ -36,6 +36,7 @@ struct base_page_limits {
 #define BASE_PAGE_LIMITS_NONE ((struct base_page_limits){UINT64_MAX, UINT64_MAX, UINT64_MAX, true})
 /* Returns the value of `count_static_only` in the page limits for `cmd`. */
 bool base_page_counts_static_only(const struct base_read *cmd);
+/* Where a page ends, and how many rows it has. */
 struct base_page_end {
     bool more; /* a limit ended the page */
     /* The last position in the page, borrowed from it. An empty `ckey` means the end of the
@@ -62,9 +63,12 @@ struct base_page_writer {
     bool ended;          /* a limit was reached; nothing more is accepted */
     bool any;            /* the page is not empty */
     bool static_counted; /* the last partition was counted for its static row only */
+    /* live rows in the page, and in the current partition including earlier pages */
     uint64_t rows, partition_rows;
-    struct base_slice continued; /* from base_page_add(); borrowed until the page is finished */
-    uint64_t rows_before;
+    /* The partition that the previous page ended in, as passed to base_page_add(). It is borrowed
+     * until the page is finished. */
+    struct base_slice continued;
+    uint64_t rows_before; /* live rows of `continued` in earlier pages */
     /* The last position, as offsets into `out`. A `ckey_len` of 0 means the end of the
      * partition. */
     size_t pkey_at, pkey_len, ckey_at, ckey_len;
@@ -77,8 +81,8 @@ struct base_page_writer {
 void base_page_begin(struct base_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
                      const struct base_page_limits *limits, struct base_buf *out);
 /* Appends the contents of `source` until it is exhausted or a limit is reached. The source must be
- * raw and merged, keep tombstones and run in the page's direction. It is not closed. Expired cells
- * become tombstones, and tombstones older than `gc_before_s` are dropped.
+ * merged but not filtered, keep tombstones and run in the page's direction. It is not closed.
+ * Expired cells become tombstones, and tombstones older than `gc_before_s` are dropped.
  *
  * If the source's first partition is `continued` (which may be empty), earlier pages had
  * `rows_before` live rows of it. Returns LIMIT if a single row fits no page, NOMEM, CORRUPT or an
@@ -146,8 +150,8 @@ enum base_page_tag {
     BASE_PAGE_PARTITION = 1,
     BASE_PAGE_ROW = 2,
     BASE_PAGE_MARKER = 3,
-    BASE_PAGE_END = 4,
-    BASE_PAGE_MORE = 5,
+    BASE_PAGE_END = 4,  /* end record: the read is complete */
+    BASE_PAGE_MORE = 5, /* end record with the position to resume after */
     BASE_PAGE_DELETION = 0x10,
     BASE_PAGE_STATIC = 0x20, /* flags of PARTITION */
     BASE_PAGE_BEFORE = 0x10,

@@ -143,6 +143,7 @@ static int canonicalize_row(struct base_page_writer *w, struct base_slice row,
     return rc;
 }
 
+/* Returns `deletion`, or none if it is old enough to be purged. */
 static struct base_deletion purge_deletion(const struct base_page_writer *w,
                                            struct base_deletion deletion)
 {
@@ -151,6 +152,7 @@ static struct base_deletion purge_deletion(const struct base_page_writer *w,
 
 /* Partitions. */
 
+/* The partition being added. Its record is written only once it is known to have content. */
 struct partition {
     struct base_slice pkey, static_row;
     struct base_deletion deletion;
@@ -181,6 +183,8 @@ static void put_partition(struct base_page_writer *w, struct partition *partitio
     partition->written = w->any = true;
 }
 
+/* Writes a row or a marker and makes it the last position. The caller must have reserved the
+ * space. */
 static void put_item(struct base_page_writer *w, const struct base_item *item,
                      struct base_slice row)
 {
@@ -206,6 +210,7 @@ static void put_item(struct base_page_writer *w, const struct base_item *item,
     w->ckey_len = ckey.len;
 }
 
+/* Sets `err` for a failure to reserve space for a row of `bytes` bytes, and returns `rc`. */
 static int too_large(int rc, size_t bytes, struct base_err *err)
 {
     return rc == BASE_E_LIMIT
@@ -256,6 +261,7 @@ static bool purge_marker(const struct base_page_writer *w, struct base_item *ite
     return !base_deletion_equal(item->before, item->after);
 }
 
+/* Adds the rows and markers of the current partition until it ends or a limit is reached. */
 static int add_items(struct base_page_writer *w, struct base_source *source,
                      struct partition *partition, struct base_err *err)
 {
@@ -366,6 +372,7 @@ int base_page_add(struct base_page_writer *w, struct base_source *source,
 
 /* Building pages without a writer. */
 
+/* Appends a record that consists of a tag, a key and, unless it is empty, a row. */
 static int put_two(struct base_buf *out, uint8_t tag, struct base_slice key, struct base_slice row)
 {
     int rc = base_buf_reserve(out, 1 + 2 * BASE_VARINT_LEN_MAX + key.len + row.len);

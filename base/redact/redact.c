@@ -134,6 +134,8 @@ static bool is_hash_at(struct base_slice text, size_t at)
            is_digit(p[5]) && p[6] == '$';
 }
 
+/* Returns the offset of the password in scheme://user:password@host, or the length of `text` if
+ * there is none. */
 static size_t find_url_password(struct base_slice text)
 {
     bool in_url = false;

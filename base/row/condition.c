@@ -159,6 +159,7 @@ static bool takes_null(enum base_condition_op op)
     return op == BASE_CONDITION_EQ || op == BASE_CONDITION_NE || op == BASE_CONDITION_IN;
 }
 
+/* Checks that the path of a condition on a map element decodes to a key of the map's type. */
 static int check_path(const struct base_condition *c, const struct base_type *type,
                       struct base_err *err)
 {
@@ -357,6 +358,8 @@ static int find_part(struct evaluator *j, const struct base_condition *c,
     return BASE_OK;
 }
 
+/* Looks up the column, element or field of `row` that the condition compares. `*value` may point
+ * into the evaluator's scratch buffer. */
 static int find_value(struct evaluator *j, const struct base_condition *c,
                       const struct base_type *type, struct base_slice row, struct base_slice *value,
                       bool *is_null)
@@ -374,6 +377,8 @@ static int find_value(struct evaluator *j, const struct base_condition *c,
     return find_part(j, c, type, whole, value, is_null);
 }
 
+/* Evaluates CONTAINS or CONTAINS KEY on the serialized collection `value`. `*holds` must be false
+ * on entry. */
 static int contains(struct evaluator *j, const struct base_condition *c,
                     const struct base_type *type, struct base_slice value,
                     struct base_slice operand, bool *holds)
@@ -432,6 +437,8 @@ static int evaluate_operand(struct evaluator *j, const struct base_condition *c,
     return BASE_OK;
 }
 
+/* Evaluates a condition on a column of `row`, which is empty if the row does not exist. The
+ * condition holds if any of its operands matches. */
 static int evaluate_column(struct evaluator *j, const struct base_condition *c,
                            struct base_slice row, bool *holds)
 {
@@ -453,6 +460,7 @@ static int evaluate_column(struct evaluator *j, const struct base_condition *c,
     return rc;
 }
 
+/* Returns the encoded row with `ckey` by binary search, or an empty slice. */
 static struct base_slice find_row(const struct base_condition_row *rows, size_t row_count,
                                   struct base_slice ckey)
 {
@@ -485,6 +493,7 @@ static bool is_referenced(struct base_slice conditions, struct base_slice ckey)
     return false;
 }
 
+/* Appends the existing rows to which the conditions refer, as the result of a failed LWT. */
 static int put_current(struct base_slice conditions, const struct base_condition_row *rows,
                        size_t row_count, struct base_buf *out)
 {

@@ -1,19 +1,20 @@
 /* Conditions of lightweight transactions (LWT), that is, of a write's IF clause. They are evaluated
  * at the replica, on one partition, atomically with the write. A false condition is a distinct
- * outcome (docs/architecture.md, Outcomes). Messages and Paxos use the same encoding:
+ * outcome (docs/architecture.md, Outcomes), which returns the current rows (`current`) to the
+ * client. Messages and Paxos use the same encoding:
  *
- * conditions := count varint (at least 1), count × condition
- * condition := kind u8, ckey (varint length, bytes), then for COLUMN only: column
- * column := id varint, op u8 (enum base_condition_op), element, count varint, count × operand
- * element := u8 0 (the whole column), or u8 1 and a cell path (varint length, bytes; see
- * base/row/cell_path.h), or u8 2 and a list index (le32)
- * operand := u8 0 (null), or u8 1 and a value (varint length, bytes)
- * current := count varint, count × (ckey: varint length, bytes; row: varint length, bytes)
+ *  - conditions := count varint (at least 1), count × condition
+ *  - condition := kind u8, ckey (varint length, bytes), then for COLUMN only: column
+ *  - column := id varint, op u8 (enum base_condition_op), element, count varint, count × operand
+ *  - element := u8 0 (the whole column), or u8 1 and a cell path (varint length, bytes; see
+ *    base/row/cell_path.h), or u8 2 and a list index (le32)
+ *  - operand := u8 0 (null), or u8 1 and a value (varint length, bytes)
+ *  - current := count varint, count × (ckey: varint length, bytes; row: varint length, bytes)
  *
- * All conditions must hold. An empty ckey denotes the static row. For EXISTS and NOT_EXISTS, a row
- * exists if it is live (base_row_purge()). BASE_CONDITION_FETCH always holds and only adds its row
- * to `current`. Every operator except IN has one operand. A multi-cell collection without elements
- * is null.
+ * All conditions must hold. A ckey is an encoded clustering key, and an empty one denotes the
+ * static row. For EXISTS and NOT_EXISTS, a row exists if it is live (base_row_purge()).
+ * BASE_CONDITION_FETCH always holds and only adds its row to `current`. Every operator except IN
+ * has one operand. A multi-cell collection without elements is null.
  *
  * `current` lists the existing rows to which the conditions refer, ascending and without
  * duplicates, encoded with live data only. The static row comes first, if it exists. */
@@ -43,8 +44,11 @@ enum base_condition_op {
     BASE_CONDITION_CONTAINS,
     BASE_CONDITION_CONTAINS_KEY,
 };
+/* What a condition compares: the whole column, a map value or UDT field, or a list element. */
 enum base_condition_element { BASE_CONDITION_WHOLE, BASE_CONDITION_PATH, BASE_CONDITION_INDEX };
 
+/* A decoded condition, which borrows from the encoding. The fields after `ckey` apply only to
+ * BASE_CONDITION_COLUMN. */
 struct base_condition {
     enum base_condition_kind kind;
     struct base_slice ckey;
@@ -54,7 +58,7 @@ struct base_condition {
     struct base_slice path;
     uint32_t index;
     uint64_t operand_count;
-    struct base_reader operands;
+    struct base_reader operands; /* still encoded */
 };
 /* Appends a condition that has only a kind and a ckey. The caller must first write the number of
  * conditions with base_buf_put_varint(). */

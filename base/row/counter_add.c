@@ -62,8 +62,8 @@ int base_counters_slices(struct base_arena *arena, const struct base_mutation *m
 
 struct adding {
     struct base_arena *arena;
-    struct base_uuid host;
-    int64_t now;
+    struct base_uuid host;         /* the leader, whose shard is updated */
+    int64_t now;                   /* the minimum clock of an updated shard */
     struct base_deletion deletion; /* the mutation's partition deletion */
 };
 
@@ -86,6 +86,8 @@ static int put_sum(struct adding *a, struct base_row_builder *b, const struct ba
     return base_row_put_cell(b, &cell);
 }
 
+/* Appends the cells of `deltas`, replacing each increment with the leader's updated shard.
+ * Tombstones are copied unchanged. */
 static int put_cells(struct adding *a, struct base_row_builder *b, const struct base_row *deltas,
                      const struct base_row *stored)
 {
@@ -157,6 +159,7 @@ static int add_to_rows(struct adding *a, struct base_mutation_row_part *rows, si
     return rc;
 }
 
+/* Lists the mutation's range deletions in an array allocated in `arena`. */
 static int list_ranges(struct base_arena *arena, const struct base_mutation *m,
                        struct base_range_deletion **out)
 {

@@ -13,13 +13,15 @@
 
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)
 
+/* One index and the column that it covers. */
 struct entry {
     uint32_t id, column;
     enum base_column_kind kind;
-    uint32_t position;
+    uint32_t position; /* of a key column, within the partition key or the clustering key */
     enum base_index_target target;
     const struct base_type *type;
 };
+/* One clustering column. */
 struct component {
     const struct base_type *type;
     bool descending;
@@ -33,11 +35,12 @@ struct base_indexer {
     struct component *clustering;
     size_t clustering_count;
     size_t clustering_used; /* number of components up to the last indexed one */
-    bool of_key, of_static, of_regular, of_clustering;
+    bool of_key, of_static, of_regular, of_clustering; /* which kinds of column have an index */
 };
 
 /* Construction. */
 
+/* Inserts a copy of the index's definition in id order. Returns false if memory is exhausted. */
 static bool add_index(struct base_indexer *ix, const struct base_table *table,
                       const struct base_index *index)
 {
@@ -171,6 +174,7 @@ static int indexed_len(const struct base_type *type, enum base_index_target targ
     return rc;
 }
 
+/* Returns INVALID if the cell is too large for a legacy index on its column. */
 static int check_cell(const struct base_table *table, const struct base_cell *cell,
                       struct base_buf *scratch, struct base_err *err)
 {
@@ -293,6 +297,8 @@ static int emit_cell(const struct base_index_emit *emit, size_t index, const str
     return BASE_OK;
 }
 
+/* Emits the terms of the row's indexed columns of `kind`. Sets `*live` to whether the row has
+ * liveness or a cell that is not a tombstone. */
 static int emit_cells(const struct base_indexer *ix, enum base_column_kind kind,
                       const struct base_row *row, bool *live, const struct base_index_emit *emit)
 {

@@ -57,6 +57,7 @@ BASE_MUST int base_indexer_static_terms(const struct base_indexer *ix, struct ba
                                         const struct base_index_emit *emit);
 BASE_MUST int base_indexer_row_terms(const struct base_indexer *ix, struct base_slice ckey,
                                      struct base_slice row, const struct base_index_emit *emit);
+/* Returns whether any index is on a partition key component. */
 bool base_indexer_has_key_terms(const struct base_indexer *ix);
 
 /* Returns whether an index with `target` finds all rows that match a filter with `op`. */

@@ -27,6 +27,7 @@ static int compare_bound(const void *a, const void *b)
     return base_slice_compare(**x, **y);
 }
 
+/* Returns whether the deletion of `a` takes precedence over that of `b`. */
 static bool stronger(const struct base_range_deletion *a, const struct base_range_deletion *b)
 {
     return a->deletion.ts > b->deletion.ts ||
@@ -59,6 +60,7 @@ static void heap_pop(struct sweep *s)
     s->heap[i] = last;
 }
 
+/* Collects and sorts the ranges that delete something. Returns false if memory is exhausted. */
 static bool sweep_init(struct sweep *s, struct base_arena *arena,
                        const struct base_range_deletion *ranges, size_t n)
 {

@@ -59,7 +59,7 @@ struct merge {
     size_t active_count;
     struct input **group; /* inputs of the last returned item, not yet advanced */
     size_t group_count;
-    struct base_slice *versions;
+    struct base_slice *versions; /* the versions of the row being reconciled */
     struct scratch rows_scratch, static_scratch;
     struct base_slice pkey;
     struct base_deletion partition_deletion;
@@ -67,10 +67,10 @@ struct merge {
     struct base_deletion covering; /* greater of partition_deletion and open */
     struct base_item first;        /* read ahead by merge_partition() */
     bool has_first;
-    bool at_end; /* the partition has no more items */
-    bool purgeable_known;
+    bool at_end;          /* the partition has no more items */
+    bool purgeable_known; /* `purgeable_ts` has been fetched for the current partition */
     int64_t purgeable_ts;
-    int failed;
+    int failed; /* the error that ended the merge, or BASE_OK */
 };
 
 /* Priority queue. */
@@ -147,6 +147,7 @@ static int64_t merge_purgeable_ts(struct merge *m)
     return m->purgeable_ts;
 }
 
+/* Returns whether `deletion` exists and may be omitted from the output. */
 static bool merge_can_purge(struct merge *m, struct base_deletion deletion)
 {
     return !base_deletion_is_none(deletion) &&
@@ -197,6 +198,7 @@ static inline bool row_untouched(const struct merge *m, struct base_slice row,
            (!(row.data[0] & BASE_ROW_OWN_TS) && (int64_t)base_get_le64(row.data + 1) > covering.ts);
 }
 
+/* Like resolve_slow(), but passes a single unaffected version through without copying it. */
 static int resolve(struct merge *m, const struct base_slice *versions, size_t n,
                    struct base_deletion covering, struct scratch *scratch, struct base_slice *out)
 {
@@ -215,6 +217,7 @@ static int resolve(struct merge *m, const struct base_slice *versions, size_t n,
 
 /* Items of a partition. */
 
+/* Ends the merge permanently with `rc`, which it returns. */
 static int merge_fail(struct merge *m, int rc, struct base_item *out)
 {
     m->failed = rc;
@@ -222,6 +225,7 @@ static int merge_fail(struct merge *m, int rc, struct base_item *out)
     return rc;
 }
 
+/* Like merge_fail(), but also sets `err`. */
 static int merge_error(struct merge *m, struct base_item *out, struct base_err *err, int rc,
                        const char *what)
 {
@@ -256,7 +260,8 @@ static struct base_deletion range_visible(struct merge *m, struct base_deletion 
     return !beyond || merge_can_purge(m, open) ? BASE_DELETION_NONE : open;
 }
 
-/* Builds the output marker at `ckey`. Returns false if no marker is needed there. */
+/* Builds the output marker at `ckey`, where the open deletion changes from `entered` to m->open.
+ * Returns false if no marker is needed there. */
 static bool marker_visible(struct merge *m, struct base_deletion entered, struct base_slice ckey,
                            struct base_item *out)
 {
@@ -324,6 +329,7 @@ static int advance_group(struct merge *m, struct base_item *out, struct base_err
     return BASE_OK;
 }
 
+/* Returns the next item of a partition that several inputs have. */
 static int next_merged(struct merge *m, struct base_item *out, struct base_err *err)
 {
     for (;;) {

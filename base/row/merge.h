@@ -3,9 +3,10 @@
  * itself one.
  *
  * A source is created for a token range or one partition, with slices and a direction. To read it,
- * call partition(), then next() until END, and repeat. Partitions are in ascending pkey order.
- * Within one, rows and markers are in ascending ckey order, or descending if the source is
- * reversed.
+ * call partition(), then next() until END, and repeat. Partitions are in ascending order of pkey
+ * (the encoded token and partition key). Within one, rows and markers are in ascending order of
+ * ckey (the encoded clustering key), or descending if the source is reversed. A ckey ends with a
+ * position byte: AT for a row, and BEFORE or AFTER for a bound.
  *
  * A MARKER is a range tombstone boundary. `before` is the deletion that covers smaller keys and
  * `after` the one that covers greater keys, regardless of direction. Sources are normalized: every

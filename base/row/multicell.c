@@ -81,6 +81,8 @@ static int next_path(struct base_explode *it, struct base_slice key, struct base
     return BASE_OK;
 }
 
+/* Sets the cell's path and value from `element`. For a map, `element` is the key, and the value is
+ * read from the iterator. */
 static int next_cell(struct base_explode *it, struct base_slice element,
                      const struct base_uuid *list_item, struct base_cell *cell,
                      struct base_err *err)
@@ -146,6 +148,7 @@ int base_implode_begin(struct base_implode *im, const struct base_type *type, st
     return rc == BASE_OK ? rc : fail(type, rc, err);
 }
 
+/* Appends `value` with a 4-byte big-endian length, as in CQL's serialization of collections. */
 static int put_sized(struct base_buf *out, struct base_slice value)
 {
     int rc = base_buf_reserve(out, 4 + value.len);

@@ -16,8 +16,8 @@ struct base_cell;
 struct base_explode {
     const struct base_type *type;
     struct base_elements elements;
-    uint32_t index; /* index of the next element */
-    struct base_buf path, path_before;
+    uint32_t index;                    /* index of the next element */
+    struct base_buf path, path_before; /* the paths of the current and the previous element */
 };
 /* Starts splitting `value`, which must outlive the iterator. It must be a valid serialized value
  * whose sets and maps are sorted, as produced by base_value_normalize(), base_value_from_sql() and
@@ -49,7 +49,7 @@ struct base_implode {
     struct base_buf *out;
     size_t start;   /* offset of the value in `out` */
     uint32_t count; /* number of elements or UDT fields so far */
-    bool any;
+    bool any;       /* a live cell has been added */
 };
 BASE_MUST int base_implode_begin(struct base_implode *im, const struct base_type *type,
                                  struct base_buf *out, struct base_err *err);

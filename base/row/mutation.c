@@ -84,8 +84,8 @@ static bool ckey_check(struct base_slice ckey, bool at)
     return at ? position == BASE_KEY_AT : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
 }
 
-/* Validates a static row. As in Cassandra, it has only cells: no liveness, deletion or
- * originals. */
+/* Validates a static row. As in Cassandra, it has only cells, without liveness or a row deletion.
+ * It has no clustering key, so it cannot have original clustering values either. */
 static bool static_row_check(struct base_slice row)
 {
     return base_row_check(row) &&

@@ -33,7 +33,7 @@ enum base_mutation_flag {
 struct base_mutation {
     struct base_uuid table_id;
     struct base_slice pkey;
-    uint64_t epoch; /* see base_mutations_put_stamped; 0 if the mutation has no stamp */
+    uint64_t epoch; /* see base_mutations_put_stamped(); 0 if the mutation has no epoch */
     struct base_deletion deletion;
     struct base_slice static_row;
     uint64_t range_count;
@@ -74,13 +74,13 @@ BASE_MUST int base_mutation_put(struct base_buf *out, struct base_uuid table_id,
                                 const struct base_range_deletion *ranges, size_t range_count,
                                 const struct base_mutation_row_part *rows, size_t row_count);
 
-/* Appends the encoded `mutations`, stamping each that has no stamp yet with `epoch`, the metadata
- * epoch (not 0) under which the write was accepted. A mutation that is applied later than it was
- * accepted needs the stamp so that a TRUNCATE in between removes it. Functions that build a new
- * mutation from others do not copy the stamp. Returns CORRUPT, NOMEM or LIMIT. */
+/* Appends the encoded `mutations`, adding `epoch` to each that has none yet. `epoch` is the
+ * metadata epoch (not 0) under which the write was accepted. A mutation that is applied later than
+ * it was accepted needs it so that a TRUNCATE in between removes the mutation. Functions that build
+ * a new mutation from others do not copy the epoch. Returns CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int base_mutations_put_stamped(struct base_buf *out, struct base_slice mutations,
                                          uint64_t epoch);
-/* Returns whether the mutation has a stamp from before a TRUNCATE at `truncated_epoch`. */
+/* Returns whether the mutation has an epoch from before a TRUNCATE at `truncated_epoch`. */
 static inline bool base_mutation_is_truncated(const struct base_mutation *m,
                                               uint64_t truncated_epoch)
 {
@@ -107,7 +107,7 @@ struct base_write {
     /* The shared bytes that contain the mutations (base/bytes.h), so that they can be retained. The
      * writer keeps its own reference. If NULL, the mutations are copied instead. */
     struct base_shared *bytes;
-    int consistency;
+    int consistency; /* enum base_consistency */
     /* With conditions, only replicas in the local data center decide (LOCAL_SERIAL). */
     bool local_serial;
     /* Use the batchlog, so that all partitions are eventually written. Otherwise each partition is

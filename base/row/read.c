@@ -25,6 +25,8 @@ struct base_rows_filter {
 
 /* Filter preparation. */
 
+/* Returns whether the operator looks for a set element or a map key, which a cell stores as its
+ * path. */
 static bool wants_path(enum base_filter_op op, const struct base_type *type)
 {
     return (op == BASE_FILTER_CONTAINS && type->kind == BASE_TYPE_SET) ||
@@ -161,6 +163,7 @@ static int frozen_contains(const struct base_rows_filter *f, struct base_slice v
     return BASE_OK;
 }
 
+/* Evaluates IN, whose operand is a sequence of length-prefixed values. */
 static int is_in(const struct base_rows_filter *f, struct base_slice value, bool *holds)
 {
     struct base_reader in = base_reader(f->filter->operand);
@@ -174,6 +177,7 @@ static int is_in(const struct base_rows_filter *f, struct base_slice value, bool
     return BASE_OK;
 }
 
+/* Evaluates the filter on a whole serialized value. */
 static int value_holds(const struct base_rows_filter *f, struct base_slice value, bool *holds)
 {
     if (f->filter->op == BASE_FILTER_IN)
@@ -207,6 +211,7 @@ static bool element_holds(const struct base_rows_filter *f, const struct base_ce
     return base_value_compare(value_type, cell->value, f->filter->operand) == 0;
 }
 
+/* Evaluates a filter on a regular or static column of the encoded row, which may be empty. */
 static int cells_hold(const struct base_rows_filter *f, struct base_slice encoded, bool *holds)
 {
     struct base_row row;
@@ -365,6 +370,7 @@ static int emit_held_row(struct base_rows *rows, struct base_live_row *out)
     return BASE_OK;
 }
 
+/* Returns a row of the current partition in `*out` and counts it against the limits. */
 static int emit_row(struct base_rows *rows, struct base_slice ckey, struct base_slice row,
                     struct base_live_row *out)
 {
@@ -481,6 +487,7 @@ static bool charge_budget(struct base_filtered *f, struct base_slice pkey, struc
     return true;
 }
 
+/* Sets `err` if charge_budget() could not record the position. Returns `rc`. */
 static int out_of_budget(int rc, struct base_err *err)
 {
     return rc == BASE_OK ? rc : base_err_set(err, rc, "evaluate filters: %s", base_err_words(rc));

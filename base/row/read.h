@@ -98,6 +98,7 @@ struct base_rows {
     const struct base_table *table;
     struct base_source *source;
     struct base_partition partition;
+    /* Progress against the command's limits on rows, rows per partition and bytes. */
     uint64_t rows_left, partition_rows_left, partition_rows_seen, size_bytes;
     bool in_partition;
     bool stopped; /* iteration ended at a limit, so more rows may exist */
@@ -134,8 +135,9 @@ struct base_filtered {
     struct base_source source;
     struct base_rows rows;
     struct base_item ahead; /* the partition's first matching row, read ahead */
+    /* the rejections allowed between matching rows, and how many of them remain */
     uint64_t budget, left;
-    bool of_rows, stopped;
+    bool of_rows, stopped; /* `of_rows`: some filter is on a clustering or regular column */
     struct base_buf pkey, ckey;
 };
 /* Initializes the source. `table`, `cmd` and `live` must outlive it, and the caller keeps ownership

@@ -141,18 +141,19 @@ static int emit_end(struct emitter *e)
 
 /* Merging versions. */
 
+/* A cursor over the cells of one version of the row. */
 struct version {
     struct base_row row;
     struct base_cells cells;
     struct base_cell cell; /* the next cell, if more > 0 */
-    int more;
-    bool started; /* a previous cell has been read */
+    int more;              /* the result of base_cells_next() */
+    bool started;          /* a previous cell has been read */
 };
 
 struct merging {
     struct version versions[VERSIONS_MAX];
     size_t count;
-    bool is_view_row;
+    bool is_view_row; /* a version has the hidden cell that keeps a materialized view's row alive */
     struct base_deletion active;        /* greater of covering and the row deletion */
     struct base_deletion column_active; /* `active`, or the column's complex deletion */
     uint32_t column;
@@ -208,7 +209,8 @@ static int strongest_in(const struct base_row *row, struct base_deletion *strong
     return more == 0 ? BASE_OK : BASE_E_CORRUPT;
 }
 
-/* Keeps the originals of the version with the newest content. That version survives as long as any
+/* Keeps the original clustering values (the client's bytes, where the clustering key does not
+ * preserve them) of the version with the newest content. That version survives as long as any
  * content does, so the choice does not depend on the order in which deletions arrive. */
 static int merge_originals(struct merging *m)
 {
@@ -229,6 +231,8 @@ static int merge_originals(struct merging *m)
     return BASE_OK;
 }
 
+/* Decodes the versions, positions each at its first cell, and merges their liveness and row
+ * deletions into the emitter. `covering` is the partition or range deletion over the row. */
 static int merge_heads(struct merging *m, const struct base_slice *encoded,
                        struct base_deletion covering)
 {
@@ -339,6 +343,8 @@ static int merge_complex_deletion(struct merging *m, struct version *const *grou
     return emit_cell(&m->emitter, &cell);
 }
 
+/* Reconciles `n` cells with the same column and path, and emits the winner unless a deletion
+ * shadows it. */
 static int merge_group(struct merging *m, struct version *const *group, size_t n)
 {
     const struct base_cell *first = &group[0]->cell;
@@ -430,6 +436,7 @@ static bool replaces(struct base_slice newer, struct base_slice older,
     return more == 0 && n_more == 0;
 }
 
+/* Merges at most VERSIONS_MAX versions and appends the result to `out`. */
 static int merge_some(const struct base_slice *encoded, size_t n, struct base_deletion covering,
                       struct base_buf *out)
 {
@@ -525,6 +532,7 @@ static bool can_purge(const struct base_purge *purge, int64_t ts, int64_t local_
     return purge->live_only || (local_s < purge->gc_before_s && ts < purge->purgeable_ts);
 }
 
+/* Resets the per-row state, and applies expiry and purging to the row's liveness and deletion. */
 static void purge_head(struct purging *p)
 {
     const struct base_row *row = &p->row;
@@ -603,6 +611,8 @@ static bool purge_plain_cell(struct purging *p, struct base_cell *cell)
     return false;
 }
 
+/* Like purge_plain_cell(), but drops every cell that follows a dead or removed view liveness
+ * cell. */
 static bool purge_cell(struct purging *p, struct base_cell *cell)
 {
     if (BASE_LIKELY(cell->column != BASE_COLUMN_VIEW_LIVENESS && !p->view_row_dead))
@@ -635,6 +645,7 @@ static int purge_scan(struct purging *p)
     return more == 0 ? BASE_OK : BASE_E_CORRUPT;
 }
 
+/* Second pass, which appends what remains of the row to `out`. */
 static int purge_write(struct purging *p, struct base_buf *out)
 {
     purge_head(p);

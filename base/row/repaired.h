@@ -7,6 +7,8 @@
 
 /* Identifies the contents of a store at one moment. Valid until the store is closed. */
 struct base_repair_watermark {
+    /* A random id that changes when the store is reopened, and the sequence number of its most
+     * recently added SSTable. */
     uint64_t store, place;
 };
 struct base_repair_bytes { /* approximate sizes for a table */

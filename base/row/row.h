@@ -37,9 +37,11 @@
 #define BASE_EXPIRES_MAX 4294967294LL
 
 enum base_row_flag {
-    BASE_ROW_LIVENESS = 0x01,
+    BASE_ROW_LIVENESS = 0x01, /* has primary key liveness (Cassandra's LivenessInfo) */
     BASE_ROW_LIVENESS_TTL = 0x02,
     BASE_ROW_DELETION = 0x04,
+    /* Has "originals": the clustering values as the client wrote them, which are stored if the
+     * clustering key does not decode to the same bytes (for example decimal 1.00). */
     BASE_ROW_ORIGINALS = 0x08,
     BASE_ROW_MORTAL = 0x10, /* has a dead or expiring cell or a complex deletion */
     BASE_ROW_OWN_TS = 0x20, /* some cell's timestamp differs from row_ts */
@@ -52,10 +54,10 @@ enum base_row_flag {
 #define BASE_COLUMN_VIEW_LIVENESS 0u
 
 enum base_cell_flag {
-    BASE_CELL_DEAD = 0x01,
+    BASE_CELL_DEAD = 0x01, /* a cell tombstone */
     BASE_CELL_EXPIRING = 0x02,
-    BASE_CELL_OWN_TS = 0x04,
-    BASE_CELL_EMPTY = 0x08,
+    BASE_CELL_OWN_TS = 0x04, /* the timestamp differs from row_ts */
+    BASE_CELL_EMPTY = 0x08,  /* live, with a value of zero bytes */
     BASE_CELL_PATH = 0x10,
     BASE_CELL_PATH_ORIGINAL = 0x20,
     BASE_CELL_COMPLEX_DELETION = 0x40, /* tombstone for all older cells of the column */
@@ -103,7 +105,7 @@ struct base_row {
     int32_t ttl;                   /* set with LIVENESS_TTL */
     int64_t expires_s;             /* set with LIVENESS_TTL */
     struct base_deletion deletion; /* none without DELETION */
-    struct base_slice originals;
+    struct base_slice originals;   /* original clustering values; empty without ORIGINALS */
     struct base_slice cells;
 };
 struct base_cell {

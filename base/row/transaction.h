@@ -36,7 +36,7 @@ struct base_transaction {
      * partition. Their cells and timestamps are ignored. Replicas report the stored timestamps for
      * these; a partition that is missing here is written above its Paxos ballot instead. */
     struct base_slice footprint;
-    bool footprint_lacks_cells; /* it only names the rows and ranges */
+    bool footprint_lacks_cells; /* `footprint` only names the rows and ranges, and has no cells */
     bool keeps_timestamps;      /* as in struct base_write */
     int consistency; /* enum base_consistency, for writes to tables that are not transactional */
     /* Computes the writes and sets `mutations`: encoded, at most one per partition, or empty to

@@ -23,8 +23,8 @@ enum { TYPE_NODES_MAX = 65536 };
 
 /* The state of one user type while its keyspace is copied. */
 struct udt {
-    bool in_progress;
-    struct shape shape;              /* height is 0 until the type is copied */
+    bool in_progress;   /* the type is being copied, so another reference to it is a cycle */
+    struct shape shape; /* height is 0 until the type is copied */
     const struct base_type *view[2]; /* plain, frozen */
 };
 
@@ -106,6 +106,8 @@ static int check_param(struct build *b, const struct base_type *outer,
                         param->kind == BASE_TYPE_UDT ? "user types" : "collections");
 }
 
+/* Copies the element or field types of `from` into `to`, and sets `*shape` to the size of the
+ * result. */
 static int copy_params(struct build *b, const struct base_type *from, struct type_mode mode,
                        struct base_type *to, struct shape *shape)
 {
@@ -187,6 +189,7 @@ static int expand_udt(struct build *b, size_t index, struct type_mode mode,
     return copy_params(b, b->from->types[index].type, mode, to, shape);
 }
 
+/* Resolves a reference to a user type by name, within the keyspace being copied. */
 static int copy_named(struct build *b, const struct base_type *from, struct type_mode mode,
                       const struct base_type **out, struct shape *shape)
 {
@@ -283,6 +286,7 @@ static int check_fields(struct build *b, const struct base_user_type *user)
     return check_unique(b, names, type->param_count, "field");
 }
 
+/* Validates and copies the keyspace's user types. */
 static int build_types(struct build *b, const struct base_keyspace *from, struct base_keyspace *to)
 {
     struct base_user_type *types = alloc_array(b, from->type_count, sizeof *types);
@@ -318,6 +322,8 @@ static int build_types(struct build *b, const struct base_keyspace *from, struct
 
 /* Tables. */
 
+/* Checks that a key column has a valid key type, and that a non-frozen user type contains no
+ * non-frozen collection. */
 static int check_column_type(struct build *b, const struct base_column *column)
 {
     if (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING)
@@ -603,6 +609,7 @@ static int compare_table_ids(const void *a, const void *b)
     return memcmp(x->id.b, y->id.b, sizeof x->id.b);
 }
 
+/* Builds schema->tables_by_id and checks that table ids are unique. */
 static int build_table_ids(struct build *b, struct base_schema *schema)
 {
     size_t count = 0, n = 0;

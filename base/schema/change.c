@@ -101,6 +101,8 @@ static bool type_uses(const struct base_type *type, struct base_slice name)
     return false;
 }
 
+/* Returns INVALID if a table or another user type uses the type to be dropped, which is at `index`
+ * in the keyspace. */
 static int check_type_unused(struct apply *a, size_t index)
 {
     const struct base_keyspace *ks = a->keyspace;
@@ -140,6 +142,7 @@ static bool type_same(const struct base_type *a, const struct base_type *b)
     return true;
 }
 
+/* Enforces rule 4 of the file comment. */
 static int check_type_altered(struct apply *a, const struct base_type *from,
                               const struct base_type *to)
 {
@@ -270,6 +273,7 @@ static int make_updated_table(struct apply *a, const struct base_table *old,
     return BASE_OK;
 }
 
+/* Checks that the change is valid for the existing table `old`, which is NULL if there is none. */
 static int check_table_change(struct apply *a, const struct base_table *old)
 {
     const struct base_change *c = a->change;
@@ -358,6 +362,7 @@ bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoc
 
 /* Entry point. */
 
+/* Applies the change to the draft, according to its kind. */
 static int apply_kind(struct apply *a)
 {
     const struct base_change *c = a->change;

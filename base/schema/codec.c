@@ -161,6 +161,7 @@ static void put_indexes(struct writer *w, const struct base_table *table)
     }
 }
 
+/* Returns the oldest format that can represent the table. */
 static enum form format_of_table(const struct base_table *table)
 {
     if (table->truncated_epoch)
@@ -323,6 +324,7 @@ struct decoder {
     int rc;
 };
 
+/* Records `rc` unless there is an earlier error, exhausts the input and returns false. */
 static bool fail(struct decoder *d, int rc)
 {
     if (d->rc == BASE_OK)
@@ -480,6 +482,7 @@ static const struct base_type *get_type(struct decoder *d, int depth)
     return type;
 }
 
+/* Decodes the definition of the user type `keyspace`.`name`. */
 static const struct base_type *get_fields(struct decoder *d, struct base_slice keyspace,
                                           struct base_slice name)
 {
@@ -642,6 +645,8 @@ static const struct base_table *get_table(struct decoder *d)
     return table;
 }
 
+/* Checks that all input was consumed, and reports the decoder's error in `err`. `what` names the
+ * decoded object. */
 static int end_decoding(struct decoder *d, const char *what, struct base_slice bytes,
                         struct base_err *err)
 {
@@ -750,6 +755,7 @@ static void get_keyspace(struct decoder *d, struct base_keyspace *ks)
     ks->tables = tables;
 }
 
+/* Returns the oldest format that can represent all tables of the draft. */
 static enum form format_of_draft(const struct basei_draft *draft)
 {
     enum form form = FORM_PLAIN;

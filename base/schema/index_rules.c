@@ -71,6 +71,7 @@ const struct base_index *base_keyspace_index(const struct base_keyspace *keyspac
 
 /* Validation. */
 
+/* Validates the table's index number `at`. Returns an error message, or NULL if it is valid. */
 static const char *index_fault(const struct base_table *table, size_t at)
 {
     const struct base_index *index = &table->indexes[at];

@@ -74,7 +74,7 @@ struct base_table_options {
     int32_t memtable_flush_period_ms;
     int32_t min_index_interval, max_index_interval;
     bool cdc;
-    bool compact; /* WITH COMPACT STORAGE: see base_table_marks_rows */
+    bool compact; /* WITH COMPACT STORAGE: see base_table_marks_rows() */
     bool allow_auto_snapshot, incremental_backups; /* both default to true */
     bool transactional; /* transactional_mode = 'full': every read and write is a transaction */
     struct base_slice speculative_retry, additional_write_policy, read_repair, memtable;
@@ -152,7 +152,7 @@ struct base_index {
 /* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).
  * Its columns have the same ids as in the base table. */
 enum base_view_test {
-    BASE_VIEW_NOT_NULL,
+    BASE_VIEW_NOT_NULL, /* IS NOT NULL */
     BASE_VIEW_EQ,
     BASE_VIEW_LT,
     BASE_VIEW_LE,
@@ -201,7 +201,8 @@ struct base_table {
     uint64_t truncated_epoch; /* epoch of the last TRUNCATE with base_change.records_epoch, or 0 */
     struct base_table_options options;
     /* Derived fields, NULL until the table is part of a snapshot. `columns_by_id` holds indexes
-     * into `columns` in order of id. `gone` lists the dropped columns for base_purge. */
+     * into `columns` in order of id. `gone` hides the cells of dropped columns (struct
+     * base_purge). */
     const uint16_t *columns_by_id;
     const struct base_gone_column *gone;   /* dropped_count entries, sorted by id */
     const struct base_table *const *views; /* views of this table, sorted by name */

@@ -39,8 +39,8 @@ BASE_MUST int basei_indexes_check(const struct base_table *table, struct base_er
 /* Checks that index names are unique within the keyspace. Returns INVALID or NOMEM. */
 BASE_MUST int basei_index_names_check(const struct base_keyspace *keyspace,
                                       struct base_arena *scratch, struct base_err *err);
-/* Checks that an ALTER may replace the indexes of `from` with those of `to`. Returns an error
- * message, or NULL if it may. */
+/* Checks that an ALTER may replace the indexes of `from` with those of `to`. Returns NULL if it
+ * may, and otherwise an error message. */
 const char *basei_indexes_altered(const struct base_table *from, const struct base_table *to);
 
 /* Deep-copies a materialized view definition into `arena`. Returns NOMEM on failure. */

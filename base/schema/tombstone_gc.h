@@ -6,7 +6,8 @@
 
 #include "base/schema/schema.h"
 
-/* Returns the table's mode. An absent or unknown mode counts as REPAIR. */
+/* When a table's tombstones may be purged. base_tombstone_gc() returns a table's mode; an absent or
+ * unknown mode counts as REPAIR. */
 enum base_tombstone_gc {
     /* default: after gc_grace_seconds, once all replicas have the tombstone */
     BASE_TOMBSTONE_GC_REPAIR,
@@ -19,9 +20,9 @@ enum base_tombstone_gc {
 bool base_tombstone_gc_parse(struct base_slice name, enum base_tombstone_gc *out);
 enum base_tombstone_gc base_tombstone_gc(const struct base_table_options *options);
 
-/* Return the terms of the purge threshold min(now - grace, repaired) under the table's mode, in
- * seconds. `repaired_s` is the time up to which all replicas of the keyspace have all
- * tombstones. */
+/* A tombstone may be purged if it is older than min(now - base_gc_grace(), base_gc_repaired()), in
+ * seconds. Both terms depend on the table's mode. `repaired_s` is the time up to which all replicas
+ * of the keyspace have all tombstones. */
 int32_t base_gc_grace(const struct base_table_options *options);
 int64_t base_gc_repaired(const struct base_table_options *options, int64_t repaired_s);
 

@@ -52,6 +52,8 @@ bool base_view_has_extended_conditions(const struct base_view *view)
     return false;
 }
 
+/* Returns whether a CONTAINS or CONTAINS KEY relation is on a key column of a suitable collection
+ * type and has a valid operand. */
 static bool is_valid_containment(const struct base_view_condition *condition,
                                  const struct base_column *column)
 {
@@ -63,6 +65,8 @@ static bool is_valid_containment(const struct base_view_condition *condition,
                BASE_OK;
 }
 
+/* Returns whether a multi-column relation that starts at `first` covers only clustering columns and
+ * has a valid operator and values. */
 static bool is_valid_multi_column(const struct base_view_condition *condition,
                                   const struct base_table *table, const struct base_column *first)
 {
@@ -121,6 +125,7 @@ static const struct base_table *find_table(const struct base_keyspace *keyspace,
     return NULL;
 }
 
+/* Sets table->views to the keyspace's views of `table`. Returns NOMEM on failure. */
 static int attach_views(struct base_arena *arena, const struct base_keyspace *keyspace,
                         struct base_table *table)
 {

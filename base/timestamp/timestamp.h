@@ -50,8 +50,9 @@ static inline int64_t base_timestamp_reserve_durable(int64_t short_us, int64_t d
 struct base_timestamp_limits {
     int64_t durable_us; /* 0: none */
     int64_t short_us;
-    bool has_short; /* it was written since the machine booted */
+    bool has_short; /* `short_us` was written since the machine booted, so it is valid */
 };
+/* The result of base_timestamp_resume(). */
 struct base_timestamp_start {
     int64_t last_us; /* timestamps continue after this one */
     int64_t wait_us; /* how long to wait before the first one; may be 0 */
@@ -60,7 +61,8 @@ struct base_timestamp_start {
 static inline struct base_timestamp_start base_timestamp_resume(struct base_timestamp_limits limits,
                                                                 int64_t wall_us)
 {
-    /* A release without short limits may have moved the durable one since. */
+    /* Ignore the short limit if the durable one is too far ahead of it: an older release, which
+     * writes no short limit, may have run since. */
     const bool is_short =
         limits.has_short && limits.durable_us <= limits.short_us + BASE_TIMESTAMP_DURABLE_US;
     const int64_t limit_us = is_short ? limits.short_us : limits.durable_us;

@@ -16,7 +16,7 @@
 /* The node has peers, but they have not confirmed any time. Compaction must not expire data. */
 #define BASE_REFERENCE_UNCONFIRMED INT64_MIN
 
-/* Returns false for the two values above. */
+/* Returns false for BASE_REFERENCE_NONE and BASE_REFERENCE_UNCONFIRMED. */
 static inline bool base_reference_is_known(int64_t reference_us)
 {
     return reference_us != BASE_REFERENCE_NONE && reference_us != BASE_REFERENCE_UNCONFIRMED;

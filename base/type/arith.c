@@ -25,6 +25,7 @@ int64_t base_varint_to_i64(struct base_slice value)
     return (int64_t)v;
 }
 
+/* Sets `z` to `a` op `b`. Returns INVALID on division by zero. */
 static int compute(enum base_arith_op op, mpz_t z, const mpz_t a, const mpz_t b)
 {
     switch (op) {
@@ -73,7 +74,7 @@ int base_varint_abs(struct base_slice value, struct base_buf *out)
     return base_buf_put_slice(out, value);
 }
 
-/* Decimal. */
+/* A decoded decimal, whose value is unscaled * 10^-scale. */
 
 struct number {
     mpz_t unscaled;
@@ -94,6 +95,7 @@ static int number_get(struct number *n, struct base_slice value)
     return BASE_OK;
 }
 
+/* Appends `n` as a serialized decimal, and may modify it. Returns LIMIT if it is too large. */
 static int number_put(struct number *n, struct base_buf *out)
 {
     uint8_t scale[4];
@@ -181,6 +183,7 @@ static int number_rescale(struct number *n, int64_t scale, enum rounding roundin
     return BASE_OK;
 }
 
+/* Removes trailing zeros from the unscaled value and lowers the scale to match. */
 static void number_strip(struct number *n)
 {
     mpz_t ten;
@@ -193,6 +196,7 @@ static void number_strip(struct number *n)
     mpz_clear(ten);
 }
 
+/* Sets `a` to a / b, at the scale that Cassandra's DecimalType chooses. */
 static int quotient(struct number *a, const struct number *b)
 {
     if (mpz_sgn(b->unscaled) == 0)
@@ -223,6 +227,7 @@ static int quotient(struct number *a, const struct number *b)
     return rc;
 }
 
+/* Sets `a` to `a` op `b`. May increase the scale of `b`. */
 static int decimal_compute(enum base_arith_op op, struct number *a, struct number *b)
 {
     if (op == BASE_MULTIPLY) {

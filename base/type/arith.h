@@ -62,7 +62,7 @@ BASE_MUST int base_float_java_text(float v, struct base_buf *out);
 
 struct base_duration {
     int32_t months, days;
-    int64_t ns;
+    int64_t ns; /* nanoseconds; the three components never differ in sign */
 };
 /* Decodes a serialized duration. Returns false if the bytes are not a valid duration. */
 BASE_MUST bool base_duration_decode(struct base_slice value, struct base_duration *out);

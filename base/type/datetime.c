@@ -1,5 +1,9 @@
 /* The timestamp, date and time types. Parsing and printing use the proleptic Gregorian calendar
- * with a year 0, like java.time. The system clock and time zone are never consulted. */
+ * with a year 0, like java.time. The system clock and time zone are never consulted.
+ *
+ * A timestamp is stored as milliseconds since 1970, a date as days since 1970-01-01 plus 2^31, and
+ * a time as nanoseconds since midnight. Each type has a lenient parser for SQL (from_text) and a
+ * strict one for CQL (from_cql). */
 #include "base/type/kind.h"
 
 #include "base/type/arith.h"
@@ -107,6 +111,7 @@ static bool digits(struct cursor *c, int min, int max, int64_t *out, int *count)
     return n >= min;
 }
 
+/* Like digits(), for a number that fits in an int. */
 static bool small(struct cursor *c, int min, int max, int *out)
 {
     int64_t v;
@@ -209,6 +214,8 @@ static struct cursor cursor(struct base_slice text)
     return (struct cursor){text.data, text.data + text.len};
 }
 
+/* Parses milliseconds since 1970, or a date with an optional time and zone. Digits beyond the
+ * millisecond are dropped, and *exact is cleared if they are not zero. */
 static bool timestamp_parse(struct base_slice text, int64_t *ms, bool *exact)
 {
     *exact = true;
@@ -235,6 +242,7 @@ static bool timestamp_parse(struct base_slice text, int64_t *ms, bool *exact)
     return true;
 }
 
+/* Parses a date into its stored form, days since 1970-01-01 plus 2^31. */
 static bool date_parse(struct base_slice text, uint32_t *days)
 {
     *days = 0;
@@ -250,6 +258,7 @@ static bool date_parse(struct base_slice text, uint32_t *days)
     return true;
 }
 
+/* Parses a time of day, or an integer, as nanoseconds since midnight. */
 static bool time_parse(struct base_slice text, int64_t *ns)
 {
     *ns = 0;
@@ -259,7 +268,8 @@ static bool time_parse(struct base_slice text, int64_t *ns)
     return time_of_day(&c, ns) && c.p == c.end;
 }
 
-/* Printing. */
+/* Printing. The put_ functions return the end of their output, and the _print functions its length.
+ * None writes a terminating NUL. */
 
 static char *put_number(char *p, uint64_t v, int width)
 {
@@ -285,6 +295,7 @@ static char *put_date(char *p, int64_t days)
     return put_number(p, (uint64_t)day, 2);
 }
 
+/* Writes hh:mm:ss for `seconds` since midnight. */
 static char *put_clock(char *p, int64_t seconds)
 {
     p = put_number(p, (uint64_t)(seconds / 3600), 2);
@@ -322,9 +333,10 @@ static size_t time_print(int64_t ns, char *text)
     return (size_t)(put_number(p, (uint64_t)(ns % 1000000000), 9) - text);
 }
 
-/* Parsing by Cassandra's rules, which are stricter than those of the SQL interface (that also
- * accepts 2026-1-2 and 10:00). Unlike Cassandra, these functions reject nonexistent days of the
- * month and zone names that need a time zone database. */
+/* Parsing by Cassandra's rules. They are stricter than those of the SQL interface, which also
+ * accepts 2026-1-2 and 10:00. These functions check the form of the text and then pass it to the
+ * lenient parser. Unlike Cassandra, they reject nonexistent days of the month and zone names that
+ * need a time zone database. */
 
 /* Returns whether the text is an integer, which denotes the stored value. whole_from_cql() rejects
  * a leading plus sign. */
@@ -382,6 +394,7 @@ static bool take_time(struct base_slice *text, bool short_form, struct base_buf 
     return rc == BASE_OK;
 }
 
+/* Returns an empty buffer that uses `bytes` as its storage and cannot grow. */
 static struct base_buf small_buffer(char *bytes, size_t size)
 {
     return (struct base_buf){.data = (uint8_t *)bytes, .cap = size, .len_max = size};
@@ -458,7 +471,7 @@ static int date_from_cql(const struct basei_kind *kind, struct base_slice text,
     return is_date_form(text) ? kind->from_text(kind, basei_trim(text), out) : BASE_E_INVALID;
 }
 
-/* Type descriptors. */
+/* Type descriptors (struct basei_kind in base/type/kind.h) and their callbacks. */
 
 static int timestamp_from_text(const struct basei_kind *kind, struct base_slice text,
                                struct base_buf *out)
@@ -468,6 +481,9 @@ static int timestamp_from_text(const struct basei_kind *kind, struct base_slice 
     return timestamp_parse(text, &ms, &exact) ? basei_whole_put(kind, ms, out) : BASE_E_INVALID;
 }
 
+/* Converts the text operand of a SQL comparison with a timestamp column, and appends the timestamp.
+ * An operand with a fraction of a millisecond is rounded down, which *operand reports so that the
+ * caller can adjust the operator: `c < x` becomes `c <= floor(x)`. */
 static int timestamp_place_text(struct base_slice text, enum base_operand *operand,
                                 struct base_buf *out)
 {
@@ -479,6 +495,7 @@ static int timestamp_place_text(struct base_slice text, enum base_operand *opera
     return basei_whole_put(&basei_kind_timestamp, ms, out);
 }
 
+/* Appends a timestamp as ISO 8601 text in UTC, with `separator` between the date and the time. */
 static int timestamp_put(struct base_slice value, char separator, struct base_buf *out)
 {
     char text[40];
@@ -560,6 +577,7 @@ const struct basei_kind basei_kind_date = {
     .sample_count = 30000,
 };
 
+/* Returns why a serialized time is invalid, or NULL if it is valid. */
 static const char *time_fault(struct base_slice value)
 {
     return base_get_be64(value.data) < (uint64_t)DAY_NS ? NULL

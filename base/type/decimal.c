@@ -26,6 +26,7 @@ struct decimal {
     char *all;        /* all digits of the unscaled value, without the sign */
     size_t all_len;
     size_t len; /* length of `all` without trailing zeros */
+    /* holds the digits; backed by `small` or, for a long value, by the heap */
     struct base_buf text;
     uint8_t small[SMALL_DIGITS];
 };
@@ -90,6 +91,8 @@ int basei_decimal_put_number(struct base_buf *out, const struct basei_number *nu
     return rc;
 }
 
+/* Appends the value like Java's BigDecimal.toString(), which uses scientific notation if the scale
+ * is negative or the adjusted exponent is below -6. */
 static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
 {
     struct decimal d;
@@ -156,6 +159,8 @@ static bool is_canonical(const struct decimal *d, struct base_slice value)
     return zeros == (needed > 0 ? needed : 0);
 }
 
+/* Appends the order-preserving encoding. Sets *exact to whether decoding reproduces the same
+ * bytes. */
 static int order_encode(struct base_slice value, struct base_buf *out, bool *exact)
 {
     struct decimal d;
@@ -204,6 +209,7 @@ static int put_canonical(struct base_buf *out, bool negative, const char *digits
     return rc == BASE_E_LIMIT ? BASE_E_CORRUPT : rc;
 }
 
+/* Decodes an order-preserving encoding, whose bytes are all complemented if `inverted` is set. */
 static int order_decode(struct base_reader *in, bool inverted, struct base_buf *out)
 {
     uint8_t sign, mask = inverted ? 0xFF : 0;
@@ -249,6 +255,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 
 /* Type descriptor. */
 
+/* Returns why a serialized decimal is invalid, or NULL if it is valid. */
 static const char *fault(struct base_slice value)
 {
     return value.len < 5                          ? "value is shorter than 5 bytes"
@@ -264,6 +271,7 @@ static int from_text(const struct basei_kind *kind, struct base_slice text, stru
                                              : BASE_E_INVALID;
 }
 
+/* Converts the REAL operand of a SQL comparison, and appends it as a decimal if it is finite. */
 static int place_real(double v, enum base_operand *operand, struct base_buf *out)
 {
     char text[32];
@@ -273,6 +281,7 @@ static int place_real(double v, enum base_operand *operand, struct base_buf *out
                : from_text(NULL, base_slice(text, basei_double_print(v, text)), out);
 }
 
+/* Appends a test value derived from the random word `a`. */
 static int sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     char text[48];

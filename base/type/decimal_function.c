@@ -118,6 +118,8 @@ static int put_result(struct work *w, int digits, struct base_buf *out)
     return basei_decimal_put_number(out, &number);
 }
 
+/* Appends f(x), where x is the integer `digits` (`count` digits, NUL-terminated) times 10^-scale,
+ * negated if `negative` is set. */
 static int apply(enum base_decimal_function f, char *digits, size_t count, bool negative,
                  int64_t scale, struct base_buf *out)
 {

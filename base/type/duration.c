@@ -86,6 +86,7 @@ struct sum {
     uint64_t months, days, ns;
 };
 
+/* Adds count * each to *total. Returns false on overflow. */
 static bool add_units(uint64_t *total, uint64_t count, uint64_t each)
 {
     return !__builtin_mul_overflow(count, each, &count) &&
@@ -95,8 +96,8 @@ static bool add_units(uint64_t *total, uint64_t count, uint64_t each)
 enum { IN_MONTHS, IN_DAYS, IN_NS };
 struct unit {
     const char *name;
-    int what;
-    uint64_t each;
+    int what;      /* the component that it adds to: IN_MONTHS, IN_DAYS or IN_NS */
+    uint64_t each; /* its length in months, days or nanoseconds */
 };
 /* The units, in the order in which they must appear. */
 static const struct unit units[] = {
@@ -121,6 +122,8 @@ static bool add_unit(struct sum *sum, const struct unit *unit, uint64_t count)
     return add_units(total, count, unit->each);
 }
 
+/* Consumes a decimal number from the front of *text. Returns false if there is none or it
+ * overflows. */
 static bool take_count(struct base_slice *text, uint64_t *count)
 {
     size_t n = 0;
@@ -223,6 +226,7 @@ static bool parse_iso_alternative(struct base_slice text, struct sum *sum)
     return true;
 }
 
+/* Parses a duration in any of the three formats above, with an optional minus sign. */
 static bool parse(struct base_slice text, struct base_duration *out)
 {
     struct sum sum = {0};
@@ -253,6 +257,7 @@ static bool parse(struct base_slice text, struct base_duration *out)
     return true;
 }
 
+/* Appends a duration in the form 1y2mo3d4h, omitting the units that are zero. */
 static int print(const struct base_duration *duration, struct base_buf *out)
 {
     bool negative = duration->months < 0 || duration->days < 0 || duration->ns < 0;
@@ -279,6 +284,7 @@ static int print(const struct base_duration *duration, struct base_buf *out)
 
 /* Type descriptor. */
 
+/* Returns why a serialized duration is invalid, or NULL if it is valid. */
 static const char *fault(struct base_slice value)
 {
     struct base_duration duration;
@@ -301,6 +307,7 @@ static int to_text(const struct basei_kind *kind, struct base_slice value, struc
     return base_duration_decode(value, &duration) ? print(&duration, out) : BASE_E_CORRUPT;
 }
 
+/* Appends a test value derived from the random word `a`. */
 static int sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;

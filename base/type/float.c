@@ -124,6 +124,8 @@ static bool float_order_get(const uint8_t *in, uint8_t *value)
 
 enum { FLOAT_TEXT_MAX = 1100 }; /* longer literals are rejected */
 
+/* Parses NaN, Inf or Infinity with an optional sign, ignoring case. Returns false for any other
+ * text. */
 static bool special_parse(struct base_slice text, double *out)
 {
     bool negative = text.len && text.data[0] == '-';
@@ -141,6 +143,7 @@ static bool special_parse(struct base_slice text, double *out)
     return true;
 }
 
+/* Copies a numeric literal as a C string. Returns false if it is malformed or too long. */
 static bool copy_literal(struct base_slice text, char copy[FLOAT_TEXT_MAX + 1])
 {
     struct basei_number number;
@@ -261,6 +264,7 @@ static bool is_double(const struct basei_kind *kind)
     return kind->traits.size == 8;
 }
 
+/* Parses the text as a double or a float, according to `kind`, and appends the serialized value. */
 static int put_parsed(const struct basei_kind *kind, struct base_slice text, bool may_be_infinite,
                       struct base_buf *out)
 {
@@ -322,7 +326,9 @@ static int float_to_json(struct base_slice value, struct base_buf *out)
     return isfinite(v) ? base_float_java_text(v, out) : base_buf_put(out, "null", 4);
 }
 
-/* SQL. */
+/* SQL conversion. The functions with an `operand` parameter convert the operand of a comparison.
+ * They append the greatest value of the type that does not exceed it, and set *operand to whether
+ * that value is exact or rounded down. */
 
 static int double_from_integer(int64_t v, struct base_buf *out)
 {
@@ -377,7 +383,7 @@ static int float_place_integer(int64_t v, enum base_operand *operand, struct bas
     return rc;
 }
 
-/* Type descriptors. */
+/* Type descriptors. The sample functions append a test value derived from the random word `a`. */
 
 static int double_sample(uint64_t a, uint64_t b, struct base_buf *out)
 {

@@ -3,11 +3,13 @@
 
 #include <arpa/inet.h>
 
+/* Returns why a serialized address is invalid, or NULL if it is valid. */
 static const char *fault(struct base_slice value)
 {
     return value.len == 4 || value.len == 16 ? NULL : "neither 4 nor 16 bytes";
 }
 
+/* Sets Cassandra's error message for an invalid address and returns INVALID. */
 static int refuse(struct base_slice value, struct base_err *err)
 {
     char hex[2 * 64 + 1] = "";
@@ -99,6 +101,7 @@ static int to_json(struct base_slice value, struct base_buf *out)
     return rc;
 }
 
+/* Appends a test address in 10.0.0.0/8 derived from the random word `a`. */
 static int sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;

@@ -8,6 +8,8 @@ int basei_signed_compare(struct base_slice a, struct base_slice b)
     return x != y ? (x > y) - (x < y) : memcmp(a.data + 1, b.data + 1, a.len - 1);
 }
 
+/* Parses any numeric literal whose value is an integer in the type's range, including 7.0 and
+ * 1e2. */
 static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
 {
     struct basei_number number;

@@ -1,5 +1,6 @@
 /* Key encoding: token-prefixed partition keys, and clustering keys made of order-preserving
- * components.
+ * components. `pk` is a partition key in Cassandra's serialized form, `pkey` is its token followed
+ * by its escaped bytes, and `ckey` is an encoded clustering key.
  *
  * Invariants:
  *  1. A function that fails leaves the length of `out` unchanged.
@@ -9,8 +10,9 @@
 #include "base/type/key.h"
 #include "base/type/kind.h"
 
-/* The maximum length of a row's ckey. Each column adds up to 5 bytes to its value, and in the worst
- * case (a vector of texts that each hold one zero byte) 2 serialized bytes are encoded as 5. */
+/* The maximum length of a row's ckey. Encoding expands the values by a factor of at most 5/2; the
+ * worst case is a vector of texts that each hold one zero byte. Each column also has an overhead of
+ * at most 5 bytes. */
 #define CKEY_OF_ROW_MAX (BASE_KEY_LEN_MAX * 5 / 2 + 5 * BASE_COLUMNS_MAX)
 _Static_assert(CKEY_OF_ROW_MAX + 2 * BASE_KEY_LEN_MAX + 16 < BASE_CKEY_LEN_MAX,
                "BASE_CKEY_LEN_MAX must fit a row key plus an over-long text bound");
@@ -292,6 +294,9 @@ int base_ckey_put(const struct base_type *type, bool descending, struct base_sli
     return BASE_OK;
 }
 
+/* No row has a component longer than BASE_KEY_LEN_MAX, so a longer text or blob can be truncated
+ * just beyond that length without changing any comparison with a row. Text is cut at a UTF-8
+ * character boundary. */
 int base_ckey_put_bound(const struct base_type *type, bool descending, struct base_slice value,
                         size_t from, struct base_buf *out, struct base_err *err)
 {

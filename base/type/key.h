@@ -45,7 +45,8 @@ enum base_key_byte {
  * checked once, when a client's values become a key; stored keys are not checked again. */
 BASE_MUST int base_key_check(size_t len, struct base_err *err);
 
-/* Returns Cassandra's Murmur3 token for a serialized partition key. */
+/* Returns Cassandra's Murmur3 token for a serialized partition key. Throughout this file, `pk` is
+ * such a serialized key, and `pkey` is the encoded key with its token. */
 int64_t base_token(struct base_slice pk);
 /* These encode and decode the 8-byte prefix of every key with a given token. */
 void base_token_put(uint8_t out[8], int64_t token);
@@ -89,6 +90,7 @@ BASE_MUST int base_ckey_put(const struct base_type *type, bool descending, struc
 BASE_MUST int base_ckey_put_bound(const struct base_type *type, bool descending,
                                   struct base_slice value, size_t from, struct base_buf *out,
                                   struct base_err *err);
+/* Appends the position byte that ends a ckey. */
 BASE_MUST static inline int base_ckey_end(enum base_key_byte position, struct base_buf *out)
 {
     return base_buf_put_u8(out, (uint8_t)position);

@@ -17,7 +17,8 @@
  * behaviour. */
 struct basei_kind {
     struct base_type_traits traits; /* must be first: base_type_traits points to it */
-    const char *accepts;            /* completes the message "cannot take … as int: give " */
+    /* The accepted input, in words. It ends the error message of basei_refuse(). */
+    const char *accepts;
 
     /* The kinds whose values can be read as this kind, as BASEI_SET() masks indexed by enum
      * basei_relation. */
@@ -35,11 +36,14 @@ struct basei_kind {
     const char *wrong_size;
     size_t size_min;
     int (*refuse)(struct base_slice value, struct base_err *err);
+    /* Compares two values in Cassandra's order, with a result like that of memcmp. */
     int (*compare)(struct base_slice a, struct base_slice b);
 
     /* The order-preserving encoding (order.c) of a fixed-size kind, which has the size of the
-     * value. By default it is the value with `flip` XORed into the first byte. *exact is true on
-     * entry to order_put. order_get returns false for bytes that order_put never writes. */
+     * value. By default it is the value with `flip` XORed into the first byte; 0x80 makes signed
+     * integers sort as bytes. *exact is true on entry to `order_put`, which clears it if decoding
+     * would not reproduce the value's bytes. `order_get` returns false for bytes that `order_put`
+     * never writes. */
     uint8_t flip;
     void (*order_put)(const uint8_t *value, uint8_t *out, bool *exact);
     bool (*order_get)(const uint8_t *in, uint8_t *value);
@@ -61,8 +65,9 @@ struct basei_kind {
 
     /* SQL conversion. A kind whose values SQL can give as integers sets their range in `min` and
      * `max` and needs no callbacks. Other kinds convert numbers through text unless they have the
-     * callbacks below. The place_ callbacks locate a comparison operand among the kind's values
-     * (see base_operand_from_sql()). */
+     * callbacks below. The last three convert the operand of a SQL comparison, which need not be a
+     * value of the kind: they append the greatest value that does not exceed it, and set *operand
+     * to how the two relate (see base_operand_from_sql()). */
     int64_t min, max;
     bool takes_blob; /* accepts a BLOB that holds a valid serialized value */
     int (*from_integer)(int64_t v, struct base_buf *out);
@@ -82,6 +87,7 @@ BASE_TYPE_SCALARS(BASE_TYPE_EACH)
 #undef BASE_TYPE_EACH
 extern const struct basei_kind basei_kind_custom;
 
+/* Returns the descriptor of a type. */
 static inline const struct basei_kind *basei_kind_of(const struct base_type *type)
 {
     return (const struct basei_kind *)base_type_traits[type->kind];
@@ -192,8 +198,10 @@ struct basei_number {
     bool negative;
     struct base_slice whole, fraction; /* digits; at most one of the two is empty */
     int64_t exponent;                  /* clamped to ±2^40 */
-    bool is_plain;                     /* no decimal point and no exponent */
+    bool is_plain;                     /* the literal has no decimal point and no exponent */
 };
+/* Splits a numeric literal into its parts, which borrow from `text`. Returns false if it is
+ * malformed. */
 bool basei_number_parse(struct base_slice text, struct basei_number *number);
 /* Sets *out to the floor of `number` if that fits in an int64. Sets *side to -1 if it is below that
  * range, 1 if it is above and 0 otherwise, and *exact to whether the number is an integer. */
@@ -205,7 +213,10 @@ int basei_varint_compare(struct base_slice a, struct base_slice b);
  * Returns LIMIT if it has more than BASEI_DIGITS_MAX digits. */
 BASE_MUST int basei_varint_put_number(struct base_buf *out, const struct basei_number *number,
                                       bool *exact);
+/* Appends a varint as decimal text. Returns CORRUPT if it is empty and LIMIT if it is too long. */
 BASE_MUST int basei_varint_print(struct base_slice value, struct base_buf *out);
+/* Appends a parsed literal as a serialized decimal. Returns INVALID if its scale exceeds 32
+ * bits. */
 BASE_MUST int basei_decimal_put_number(struct base_buf *out, const struct basei_number *number);
 
 /* Parses a numeric literal to the nearest double. Also accepts NaN, Infinity and -Infinity,
@@ -241,8 +252,8 @@ BASE_MUST int basei_whole_from_cql(const struct basei_kind *kind, struct base_sl
                                    struct base_buf *out);
 /* Implements `compare` for fixed-size two's complement integers. */
 int basei_signed_compare(struct base_slice a, struct base_slice b);
-/* If `v` is not finite, sets *operand to its position relative to all finite values and returns
- * true. Otherwise returns false. */
+/* Handles a comparison operand that is not finite: sets *operand to its position relative to all
+ * finite values and returns true. Returns false if `v` is finite. */
 bool basei_place_infinite(double v, enum base_operand *operand);
 
 /* Text conversion of scalars (value_text.c). */
@@ -254,8 +265,8 @@ BASE_MUST int basei_scalar_from_text(const struct base_type *type, struct base_s
 /* Appends the text form of a scalar. Validates the value and returns CORRUPT if it is invalid. */
 BASE_MUST int basei_scalar_to_text(const struct base_type *type, struct base_slice value,
                                    struct base_buf *out);
-/* Sets an error such as "cannot take TEXT 'abc' as int: give a whole number in
- * -2147483648..2147483647" and returns INVALID. */
+/* Sets an error such as "cannot convert TEXT 'abc' to int: expected an integer from -2147483648 to
+ * 2147483647" and returns INVALID. */
 int basei_refuse(const struct base_type *type, const struct base_sql_value *in,
                  struct base_err *err);
 

@@ -14,6 +14,7 @@
 
 /* Literals. */
 
+/* Returns the digits at offset *at, which may be none, and advances *at past them. */
 static struct base_slice take_digits(struct base_slice text, size_t *at)
 {
     size_t start = *at;
@@ -271,6 +272,7 @@ static int order_encode(struct base_slice value, struct base_buf *out, bool *exa
     return BASE_OK;
 }
 
+/* Decodes the output of order_encode(), whose bytes are all complemented if `inverted` is set. */
 static int order_decode(struct base_reader *in, bool inverted, struct base_buf *out)
 {
     uint8_t head, mask = inverted ? 0xFF : 0;
@@ -303,11 +305,13 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 
 /* Type descriptor. */
 
+/* Returns why a serialized varint is invalid, or NULL if it is valid. */
 static const char *fault(struct base_slice value)
 {
     return value.len > BASEI_VARINT_LEN_MAX ? BASEI_VARINT_TOO_LONG : NULL;
 }
 
+/* Parses a numeric literal and appends its floor. Sets *exact to whether it is an integer. */
 static int put_parsed(struct base_slice text, bool *exact, struct base_buf *out)
 {
     struct basei_number number;
@@ -342,8 +346,7 @@ static int from_real(double v, struct base_buf *out)
     return from_text(NULL, base_slice(whole, (size_t)len), out);
 }
 
-/* To "place" an SQL comparison operand is to find its position among the values of a column's type
- * (enum base_operand). Negative infinity is below all of them. Positive infinity and NaN are placed
+/* Negative infinity is below all values of a column's type. Positive infinity and NaN count as
  * above all of them. */
 bool basei_place_infinite(double v, enum base_operand *operand)
 {
@@ -353,9 +356,9 @@ bool basei_place_infinite(double v, enum base_operand *operand)
     return true;
 }
 
-/* Places a REAL operand among the varints and, if it is finite, appends its floor to `out`.
- * BASE_OPERAND_BELOW means that the appended value is below the operand: 7.5 yields 7, and the
- * caller turns `c < 7.5` into `c <= 7`. */
+/* Converts the REAL operand of a SQL comparison and, if it is finite, appends its floor to `out`.
+ * If *operand is BASE_OPERAND_BELOW, the caller must adjust the operator: 7.5 yields 7, and `c <
+ * 7.5` becomes `c <= 7`. */
 static int place_real(double v, enum base_operand *operand, struct base_buf *out)
 {
     if (basei_place_infinite(v, operand))

@@ -21,6 +21,7 @@ static int report_corrupt(const struct base_type *type, struct base_err *err)
                         basei_type_text(type, text, sizeof text));
 }
 
+/* Sets the error message for `rc` unless it is BASE_OK, and returns `rc`. */
 static int report_error(const struct base_type *type, int rc, struct base_err *err)
 {
     if (rc == BASE_OK)
@@ -33,6 +34,7 @@ static int report_error(const struct base_type *type, int rc, struct base_err *e
 
 /* Scalars. */
 
+/* Appends the bytes with each 00 escaped as 00 FF, followed by the terminator 00 01. */
 static int escaped_put(struct base_slice value, struct base_buf *out)
 {
     int rc = value.len > SIZE_MAX / 4 ? BASE_E_LIMIT : base_buf_reserve(out, 2 * value.len + 2);
@@ -64,6 +66,8 @@ static int scalar_put(const struct base_type *type, struct base_slice value, str
     return BASE_OK;
 }
 
+/* Decodes and validates a scalar. `inverted` means that every byte is complemented, as in a
+ * descending column. */
 static int scalar_get(const struct base_type *type, struct base_reader *in, bool inverted,
                       struct base_buf *out)
 {
@@ -105,6 +109,8 @@ static int scalar_get(const struct base_type *type, struct base_reader *in, bool
 
 /* Elements. */
 
+/* Appends the marker and the encoding of a non-null element. Clears *exact if it is not
+ * canonical. */
 static int element_put(const struct base_type *type, struct base_slice value, struct base_buf *out,
                        bool *exact, struct base_err *err)
 {
@@ -119,6 +125,7 @@ static int element_put(const struct base_type *type, struct base_slice value, st
     return rc;
 }
 
+/* Encodes a collection, tuple, UDT or vector: its elements followed by MARK_END. */
 static int elements_put(const struct base_type *type, struct base_slice value, struct base_buf *out,
                         bool *exact, struct base_err *err)
 {
@@ -173,6 +180,7 @@ static int element_get(const struct base_type *type, const struct base_type *par
     return report_error(parent, rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc, err);
 }
 
+/* Decodes a collection, tuple, UDT or vector. Missing trailing fields become nulls. */
 static int elements_get(const struct base_type *type, struct base_reader *in, bool inverted,
                         struct base_buf *out, struct base_err *err)
 {

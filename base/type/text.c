@@ -139,8 +139,9 @@ const char *basei_bytes_text(struct base_slice bytes, char *text, size_t size)
     return text;
 }
 
-/* Type descriptors. */
+/* Type descriptors (struct basei_kind in base/type/kind.h) and their callbacks. */
 
+/* These two return why a value is invalid, or NULL if it is valid. */
 static const char *ascii_fault(struct base_slice value)
 {
     return base_ascii_valid(value) ? NULL : "value contains a byte above 127";
@@ -151,6 +152,7 @@ static const char *text_fault(struct base_slice value)
     return basei_text_valid(value) ? NULL : "invalid UTF-8";
 }
 
+/* These two set Cassandra's error message for an invalid value and return INVALID. */
 static int ascii_refuse(struct base_slice value, struct base_err *err)
 {
     size_t i = 0;
@@ -187,6 +189,7 @@ static int blob_to_text(const struct basei_kind *kind, struct base_slice value,
     return basei_put_hex(out, value);
 }
 
+/* These two append a test value derived from the random words `a` and `b`. */
 static int text_sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;

@@ -105,6 +105,7 @@ int basei_put_identifier(struct base_buf *out, struct base_slice name)
     return base_put_quoted(out, name);
 }
 
+/* Appends the type's CQL name. If `in_schema` is set, tuples are wrapped in frozen<> too. */
 static int print(const struct base_type *type, bool in_schema, struct base_buf *out)
 {
     size_t start = out->len;
@@ -233,6 +234,8 @@ const struct base_type *base_type_freeze(struct base_arena *arena, const struct 
     return copy;
 }
 
+/* Checks recursively that `type` may be part of a primary key. `whole` is the column's type, for
+ * the message. */
 static int check_key(const struct base_type *type, const struct base_type *whole,
                      struct base_err *err)
 {
@@ -282,6 +285,8 @@ bool base_scalar_is_assignable(const struct base_type *to, const struct base_typ
     return scalar_reads(to, from, BASEI_SAME_VALUES);
 }
 
+/* Returns whether values written as type `then` can be read as type `now`, at the compatibility
+ * level `r`. */
 static bool reads(const struct base_type *now, const struct base_type *then, enum basei_relation r)
 {
     if (base_type_equal(now, then))

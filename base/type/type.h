@@ -63,11 +63,11 @@ struct base_type {
     enum base_type_kind kind;
     bool frozen;          /* collections and UDTs; tuples and vectors are always frozen */
     uint32_t param_count; /* list, set, vector: 1; map: 2; tuple, UDT: number of fields */
-    const struct base_type *const *params;
-    uint32_t dimension;                   /* vector: 1..BASE_VECTOR_DIMENSION_MAX */
-    struct base_slice keyspace;           /* UDT */
-    struct base_slice name;               /* UDT */
-    const struct base_slice *field_names; /* UDT: `param_count` names */
+    const struct base_type *const *params; /* the element, key and value, or field types */
+    uint32_t dimension;                    /* vector: 1..BASE_VECTOR_DIMENSION_MAX */
+    struct base_slice keyspace;            /* UDT */
+    struct base_slice name;                /* UDT */
+    const struct base_slice *field_names;  /* UDT: `param_count` names */
 };
 
 #define BASE_TYPE_DEPTH_MAX 16 /* maximum nesting depth, which bounds recursion */
@@ -108,7 +108,7 @@ struct base_type_traits {
     uint8_t protocol_version; /* first native protocol version with this id; 0 for all */
     uint8_t size;             /* bytes in a non-empty value, at most 16; 0 if variable */
     enum base_empty empty;
-    bool number;
+    bool number;   /* a numeric type, including counter */
     bool floating; /* a number that can have a fraction */
     bool textual;  /* a character string */
     /* Equal values may have different bytes (1.0 and 1.00), which a key does not preserve. */
@@ -255,7 +255,7 @@ struct base_sql_value {
 /* Converts a user's SQL value (an INSERT value or a key constraint) to serialized bytes and appends
  * them to `out`. Accepts all forms in docs/sql.md: CQL literal text, SQLite's natural forms, JSON
  * for collections (as TEXT or JSON) and numbers as TEXT for numeric columns. The caller must handle
- * NULL, which is invalid here. Returns INVALID with a message such as "cannot take TEXT 'abc' as
+ * NULL, which is invalid here. Returns INVALID with a message such as "cannot convert TEXT 'abc' to
  * int", to which the caller adds the column name. */
 BASE_MUST int base_value_from_sql(const struct base_type *type, const struct base_sql_value *in,
                                   struct base_buf *out, struct base_err *err);
@@ -276,8 +276,8 @@ enum base_operand {
 };
 /* Converts a comparison operand and sets *operand to its position. TEXT compared with a numeric
  * column is converted if all of it is a number. An operand that cannot be a value of the type (a
- * blob for an int, 'abc' for an int or a uuid) is HIGH, because SQLite sorts text after numbers and
- * blobs after text. */
+ * blob for an int, 'abc' for an int or a uuid) is BASE_OPERAND_HIGH, because SQLite sorts text
+ * after numbers and blobs after text. */
 BASE_MUST int base_operand_from_sql(const struct base_type *type, const struct base_sql_value *in,
                                     enum base_operand *operand, struct base_buf *out,
                                     struct base_err *err);

@@ -12,10 +12,11 @@ struct parser {
     const struct base_type_resolver *resolver;
     struct base_err *err;
     struct base_slice text;
-    size_t at;
+    size_t at; /* offset in `text` of the next character */
     unsigned depth;
 };
 
+/* Reports a syntax error at the current position and returns SYNTAX. */
 static int fail(struct parser *p, const char *expected)
 {
     char text[200];
@@ -112,6 +113,7 @@ static int check_element(struct parser *p, const struct base_type *type)
     return BASE_OK;
 }
 
+/* Creates a parameterized type in the arena. A tuple or vector freezes its parameters. */
 static int make(struct parser *p, enum base_type_kind kind, const struct base_type *const *params,
                 uint32_t count, const struct base_type **out)
 {
@@ -150,6 +152,8 @@ static int number(struct parser *p, uint32_t *out)
     return BASE_OK;
 }
 
+/* This function, tuple(), collection() and frozen() each parse what follows the opening "<",
+ * including the closing ">". */
 static int vector(struct parser *p, const struct base_type **out)
 {
     const struct base_type *element;
@@ -242,6 +246,7 @@ static int frozen(struct parser *p, const struct base_type **out)
     return *out ? check_nesting(p, *out) : no_memory(p);
 }
 
+/* Looks up a user-defined type with the resolver. Returns NOTFOUND if there is none. */
 static int user_type(struct parser *p, struct base_slice keyspace, struct base_slice name,
                      const struct base_type **out)
 {
@@ -252,6 +257,7 @@ static int user_type(struct parser *p, struct base_slice keyspace, struct base_s
                         BASE_SLICE_ARG(keyspace), keyspace.len ? "." : "", BASE_SLICE_ARG(name));
 }
 
+/* Parses a type. Only parse_type() calls this, after checking the depth. */
 static int parse_one(struct parser *p, const struct base_type **out)
 {
     struct base_slice name, keyspace = {0};

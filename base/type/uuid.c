@@ -32,6 +32,7 @@ static int to_text(const struct basei_kind *kind, struct base_slice value, struc
     return base_buf_put(out, text, 36);
 }
 
+/* Appends a test UUID of the given version, made from the random words `a` and `b`. */
 static int put_sample(uint8_t version, uint64_t a, uint64_t b, struct base_buf *out)
 {
     uint8_t id[16];
@@ -58,6 +59,8 @@ static int uuid_compare(struct base_slice a, struct base_slice b)
     return x != y ? (x > y) - (x < y) : memcmp(a.data + 8, b.data + 8, 8);
 }
 
+/* Writes the order-preserving encoding, which starts with the version. In a version 1 UUID the time
+ * follows. */
 static void uuid_order_put(const uint8_t *value, uint8_t *out, bool *exact)
 {
     uint64_t msb = base_get_be64(value), version = msb >> 12 & 15;
@@ -106,6 +109,7 @@ const struct basei_kind basei_kind_uuid = {
 
 static const uint64_t SIGNS = 0x8080808080808080ULL;
 
+/* Returns why a value is not a valid timeuuid, or NULL if it is valid. */
 static const char *timeuuid_fault(struct base_slice value)
 {
     return value.data[6] >> 4 == 1 ? NULL : "not a version 1 uuid";

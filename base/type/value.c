@@ -76,6 +76,8 @@ bool base_elements_next(struct base_elements *it, struct base_slice *element, bo
 
 /* Validation. */
 
+/* Sets the error "not a valid TYPE: " followed by `fault`, and by `number` unless it is 0. Returns
+ * INVALID. */
 static int refuse(const struct base_type *type, struct base_err *err, const char *fault,
                   size_t number)
 {
@@ -236,12 +238,12 @@ int base_element_put(const struct base_type *parent, const struct base_type *typ
     return rc;
 }
 
-/* Sorting. */
+/* An element of a set or an entry of a map, for sorting. */
 
 struct entry {
     struct base_slice key;
     struct base_slice whole; /* the key and, in a map, the value, with their lengths */
-    uint32_t index;
+    uint32_t index;          /* original position, which makes the sort stable */
 };
 
 static int compare_entries(const void *a, const void *b, void *ctx)

@@ -8,7 +8,7 @@
 
 #include <math.h>
 
-/* Parsing. */
+/* The state of parsing one JSON document. */
 
 struct from_json {
     struct base_json_reader reader;
@@ -23,12 +23,14 @@ static int read_value(struct from_json *f, const struct base_type *type,
 static int read_document(struct from_json *f, const struct base_type *type, struct base_slice json,
                          struct base_buf *out);
 
+/* Reports that `text` cannot be converted to the type, and returns INVALID. */
 static int refuse(struct from_json *f, const struct base_type *type, struct base_slice text)
 {
     return basei_refuse(type, &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = text},
                         f->err);
 }
 
+/* Sets the error message for a failure such as NOMEM or LIMIT, and returns `rc`. */
 static int fail(struct from_json *f, const struct base_type *type, int rc)
 {
     return base_err_set(f->err, rc, "%s value: %s", base_type_traits[type->kind]->name,
@@ -61,6 +63,7 @@ static int read_scalar_text(struct from_json *f, const struct base_type *type,
     return rc == BASE_OK ? rc : fail(f, type, rc);
 }
 
+/* Returns whether a JSON number is accepted for the type under the current rules. */
 static bool takes_number(const struct from_json *f, const struct base_type *type)
 {
     const struct base_type_traits *traits = base_type_traits[type->kind];
@@ -197,6 +200,8 @@ static int read_pair(struct from_json *f, const struct base_type *type, struct b
     return rc;
 }
 
+/* Parses the entries of a map from a JSON object or, if `object` is false, from an array of
+ * pairs. */
 static int read_map(struct from_json *f, const struct base_type *type, bool object,
                     struct base_buf *out, uint32_t *count)
 {
@@ -270,6 +275,8 @@ struct field {
     size_t at, len; /* extent in `values`, including the length prefix; `len` is 0 for null */
 };
 
+/* Parses the members of a JSON object, which may be in any order. Appends their values to `values`
+ * and records in `fields` where each UDT field lies. */
 static int read_fields(struct from_json *f, const struct base_type *type, struct base_buf *values,
                        struct field *fields)
 {
@@ -442,6 +449,8 @@ static int put_key(const struct base_type *type, struct base_slice value,
     return rc;
 }
 
+/* Appends a UDT field name as a JSON string. Cassandra's style adds inner double quotes if the name
+ * has upper-case letters. */
 static int put_field_name(struct base_slice name, enum basei_json_style style, struct base_buf *out)
 {
     if (style == BASEI_JSON_SQL || !has_upper(name))

@@ -48,6 +48,8 @@ int basei_refuse(const struct base_type *type, const struct base_sql_value *in,
 
 static const double TWO_63 = 9223372036854775808.0;
 
+/* Appends an SQL integer as a value of the type. Here and below, a nonzero kind->max identifies the
+ * types that are stored as fixed-size integers. */
 static int from_integer(const struct base_type *type, int64_t v, struct base_buf *out)
 {
     const struct basei_kind *kind = basei_kind_of(type);
@@ -95,6 +97,7 @@ bool base_value_is_sql(const struct base_type *type, const struct base_sql_value
     return true;
 }
 
+/* Appends an SQL value as a serialized scalar. Sets no error message. */
 static int convert(const struct base_type *type, const struct base_sql_value *in,
                    struct base_buf *out)
 {
@@ -145,9 +148,13 @@ int base_value_from_sql(const struct base_type *type, const struct base_sql_valu
     return report_error(type, in, rc, err);
 }
 
-/* Operands. */
+/* Comparison operands. Each function sets *operand to the operand's position among the values of
+ * the type. Unless the operand lies outside them all, it appends the greatest value that does not
+ * exceed it. */
 
-/* Locates a number, given as by basei_number_floor(), among the integer values of a kind. */
+/* Converts an operand for a kind that is stored as a fixed-size integer. `floor_value` is its
+ * floor, and `exact` is whether it is an integer. `side` is -1 or 1 if it is below or above the
+ * int64 range, and 0 otherwise. */
 static int place_whole(const struct basei_kind *kind, int64_t floor_value, int side, bool exact,
                        enum base_operand *operand, struct base_buf *out)
 {

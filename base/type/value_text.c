@@ -22,6 +22,7 @@ int basei_scalar_from_text(const struct base_type *type, struct base_slice text,
     return kind->from_text(kind, text, out);
 }
 
+/* Parses a scalar by Cassandra's rules. For most types, empty text is CQL's empty value. */
 static int scalar_from_cql(const struct base_type *type, struct base_slice text,
                            struct base_buf *out)
 {
@@ -53,6 +54,7 @@ static int unescape_field(struct base_slice text, struct base_buf *out)
     return rc;
 }
 
+/* Parses one field of `tuple`, where @ means null, and appends it with its length. */
 static int read_field(const struct base_type *tuple, const struct base_type *type,
                       struct base_slice text, struct base_buf *out)
 {
@@ -121,6 +123,8 @@ int basei_scalar_to_text(const struct base_type *type, struct base_slice value,
     return value.len ? kind->to_text(kind, value, out) : BASE_OK;
 }
 
+/* Appends a scalar as a CQL literal. `top` means that it is not inside another value, and so gets
+ * no quotes. */
 static int put_scalar(const struct base_type *type, struct base_slice value, bool top,
                       struct base_buf *out)
 {
@@ -152,6 +156,7 @@ static int put_scalar(const struct base_type *type, struct base_slice value, boo
 static int put_value(const struct base_type *type, struct base_slice value, bool top,
                      struct base_buf *out);
 
+/* Appends element `i` of a value, with the separator and field name that precede it. */
 static int put_element(const struct base_type *type, uint32_t i, struct base_slice element,
                        bool is_null, struct base_buf *out)
 {

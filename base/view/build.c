@@ -47,6 +47,8 @@ static int copy_key(struct base_buf *to, struct base_slice bytes, size_t len_max
     return base_buf_put_slice(to, bytes);
 }
 
+/* Appends the view mutations for the rows of one partition. If the output reaches `size_bytes` or
+ * scan->rows reaches `rows_max`, it stops and saves the last clustering key in scan->ckey. */
 static int scan_partition(struct base_view_scan *scan, struct base_view_writer *w,
                           struct base_source *source, const struct base_partition *partition,
                           size_t size_bytes, uint64_t rows_max, struct base_err *err)

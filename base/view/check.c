@@ -1,4 +1,8 @@
-/* Checking a row of a materialized view against its base row (decision 52).
+/* Checking a row of a materialized view against its base row (decision 52), and deleting the data
+ * that the base row does not have.
+ *
+ * A "moving column" is a key column of the view that is not in the base table's primary key. In a
+ * view that has one, a hidden view liveness cell with that column's timestamp keeps each row alive.
  *
  * Invariant: a tombstone that is written here has the timestamp of the data that it deletes, so it
  * never hides a later update of the view. */
@@ -37,16 +41,20 @@ int base_view_find_base_key(const struct base_table *table, const struct base_ta
     return rc;
 }
 
+/* The comparison of one view row, `found`, with its base row. */
 struct comparison {
     const struct base_view_check *check;
-    struct base_row found, base;   /* `base` is blank if there is no base row */
-    struct base_deletion deletion; /* of the base row */
-    struct basei_view_location expected;
+    struct base_row found, base;         /* `base` is blank if there is no base row */
+    struct base_deletion deletion;       /* of the base row */
+    struct basei_view_location expected; /* where the base row belongs in the view */
     bool is_misplaced; /* the base row belongs under another key of the view, or under none */
-    struct base_row_builder out;
-    bool deletes, is_ahead; /* the results */
+    struct base_row_builder out; /* builds the row of tombstones */
+    /* Results: `out` deletes something; the view has a newer version of some data than the base
+     * row. */
+    bool deletes, is_ahead;
 };
 
+/* Adds a tombstone for `cell`, at that cell's own timestamp. */
 static int put_tombstone(struct comparison *c, const struct base_cell *cell)
 {
     c->deletes = true;
@@ -80,6 +88,8 @@ static bool may_delete(const struct comparison *c, int64_t ts)
     return c->check->deletes_lost || ts <= (c->is_misplaced ? c->expected.ts : c->deletion.ts);
 }
 
+/* Adds a tombstone for each of the view row's `cells` that the base row lacks, if may_delete()
+ * allows it. */
 static int compare_cells(struct comparison *c, struct base_cells cells)
 {
     struct base_cells base_cells = base_cells_begin(&c->base);
@@ -137,6 +147,7 @@ static int compare_fixed(struct comparison *c, struct base_buf *out)
     return rc == BASE_OK ? compare_cells(c, base_cells_begin(&c->found)) : rc;
 }
 
+/* Compares the rows and appends a mutation if anything must be deleted. */
 static int compare_rows(struct base_view_check *check, struct comparison *c,
                         const struct base_view_row *found, struct base_arena *arena)
 {

@@ -24,7 +24,8 @@ static int compare_tuple(const struct base_column *columns, const struct base_sl
     return order;
 }
 
-/* Returns the order of the row's values relative to the operand of a comparison. */
+/* Returns the order of the row's values relative to the operand of a comparison. A multi-column
+ * relation covers 1 + `more_columns` consecutive columns. */
 static int compare_operand(const struct base_view_condition *condition,
                            const struct base_column *columns, const struct base_slice *values)
 {
@@ -34,6 +35,7 @@ static int compare_operand(const struct base_view_condition *condition,
                : base_value_compare(columns->type, *values, condition->value);
 }
 
+/* Evaluates IN: returns whether the row's values equal any entry of the list. */
 static bool matches_alternative(const struct base_view_condition *condition,
                                 const struct base_column *columns, const struct base_slice *values)
 {

@@ -1,5 +1,10 @@
-/* Materialized view update generation: derives the view mutations for one changed base row. view.h
- * introduces the moving column and the view liveness cell (`place` in the code).
+/* Materialized view update generation: derives the view mutations for one changed base row.
+ *
+ * A "moving column" is a key column of the view that is not in the base table's primary key, so a
+ * write to it moves the row within the view. In such a view, a hidden view liveness cell with that
+ * column's timestamp keeps each row alive; the variables called `place` are such cells. A
+ * clustering key does not distinguish equal values with different bytes ("spellings", such as 1.5
+ * and 1.50), so a row stores the bytes as written, in `originals`.
  *
  * Invariants:
  *  1. The output depends only on versions of the base row. Replicas that have seen the same writes,
@@ -12,9 +17,9 @@
  *     its own value has superseded.
  *  4. Any replica that finds a value of the moving column superseded removes the view row for that
  *     value, whether the value is from the old row or from a write that arrived late.
- *  5. Versions of one row can spell a clustering value differently (1.5 and 1.50), and each
- *     spelling is a different partition of a view. The row belongs under the spelling of the merged
- *     row, and is removed under the spellings of the other versions. */
+ *  5. Versions of one row can spell a clustering value differently, and each spelling is a
+ *     different partition of a view. The row belongs under the spelling of the merged row, and is
+ *     removed under the spellings of the other versions. */
 #include "base/row/mutation.h"
 #include "base/schema/schema.h"
 #include "base/type/key.h"
@@ -31,9 +36,10 @@ struct place {
     bool there; /* the row satisfies the view's WHERE clause and its key is within the limits */
     struct base_slice pkey, ckey, originals;
 };
+/* The state of translating one change of a base row into mutations of the current view. */
 struct change {
     struct base_view_writer *w;
-    const struct basei_view_change *of;
+    const struct basei_view_change *of; /* the base row before and after the write */
     struct base_arena *arena;
     const struct base_column *moving; /* NULL if the view has no moving column */
     const struct base_table *view;
@@ -90,6 +96,7 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
     return BASE_OK;
 }
 
+/* Decodes the base row's primary key values into c->keys. */
 static int read_keys(struct change *c)
 {
     const struct base_table *table = c->w->table;
@@ -110,6 +117,8 @@ static int read_keys(struct change *c)
     return rc == BASE_OK ? read_clustering(c, row, c->keys + table->partition_key_count) : rc;
 }
 
+/* Returns the value of the view's key column `column`. `moving` is the value of the moving
+ * column. */
 static struct base_slice key_value(const struct change *c, const struct base_column *column,
                                    struct base_slice moving)
 {
@@ -117,6 +126,8 @@ static struct base_slice key_value(const struct change *c, const struct base_col
     return own == c->moving ? moving : c->keys[own - c->w->table->columns];
 }
 
+/* Sets out->ckey to the view row's clustering key, and out->originals to the values as written if
+ * the key does not preserve them. */
 static int put_clustering(struct change *c, struct base_slice moving, struct place *out)
 {
     const struct base_table *view = c->view;
@@ -234,6 +245,7 @@ static int find_latest_timestamp(struct change *c, struct base_slice version, in
     return more == 0 ? BASE_OK : report_corrupt(c);
 }
 
+/* Returns the local deletion time for the removal of a view row. */
 static int64_t get_removal_time(const struct change *c)
 {
     return (c->w->now_s | (REMOVAL_GRAIN_S - 1)) + 1;
@@ -273,8 +285,8 @@ static bool was_written(const struct change *c, const struct base_column *column
     return c->written[at / 8] >> at % 8 & 1;
 }
 
-/* Returns whether the cell belongs in the view row. Clears the value of a cell that the view keeps
- * only for liveness. */
+/* Returns whether the cell belongs in the view row. Unless `whole` is set, only the columns that
+ * the mutations wrote do. Clears the value of a cell that the view keeps only for liveness. */
 static bool take_cell(const struct change *c, bool whole, struct base_cell *cell)
 {
     const struct base_column *column = base_table_column_by_id(c->w->table, cell->column);
@@ -338,6 +350,7 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
                      BASE_SLICE_ARG(c->view->keyspace), BASE_SLICE_ARG(c->view->name));
 }
 
+/* Builds the view row and appends it to the output as a mutation. */
 static int put_row(struct change *c, const struct place *at, const struct base_cell *place,
                    bool whole)
 {
@@ -355,6 +368,8 @@ static int put_row(struct change *c, const struct place *at, const struct base_c
 /* Tie-breakers for cells with equal timestamps. A tombstone wins over an expiring cell, and that
  * over a non-expiring one. After that the later expiry wins, and finally the greater value. */
 enum { ORDER_LIVE = 1, ORDER_EXPIRING = 2, ORDER_DEAD = 3, ORDER_TIMESTAMP = 4 };
+/* Sets *out to the path of a liveness cell: bytes that sort as the moving column's `cell` does
+ * among cells with the same timestamp. A NULL `cell` counts as a tombstone. */
 static int put_order(struct change *c, const struct base_cell *cell, struct base_slice *out)
 {
     uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
@@ -456,6 +471,8 @@ static int find_current_view_key(struct change *c, struct base_cell *now, struct
     return rc;
 }
 
+/* Updates a view with a moving column. Removes the rows for superseded values of that column, then
+ * writes the row for its current value. */
 static int change_moving(struct change *c)
 {
     static const uint8_t there = 1;
@@ -513,6 +530,8 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
     return put_mutation(c, &old, base_buf_view(&out));
 }
 
+/* Updates a view without a moving column. Writes the row, after deleting it under any other
+ * spellings of its key. */
 static int change_fixed(struct change *c)
 {
     const struct basei_view_change *of = c->of;
@@ -530,6 +549,7 @@ static int change_fixed(struct change *c)
 
 /* Entry points. */
 
+/* Fills in the bitmap c->written. */
 static int mark_written(struct change *c)
 {
     c->written = base_arena_zalloc(c->arena, c->w->table->column_count / 8 + 1);

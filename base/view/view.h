@@ -17,7 +17,8 @@ struct base_read;
 struct base_schema;
 struct base_table;
 
-/* The mutations in a group that belong to one partition of a table with views. */
+/* The mutations of one partition of a table with views, taken from a group (a sequence of encoded
+ * mutations that are applied atomically). */
 struct base_view_partition {
     struct base_view_partition *next;
     const struct base_table *table; /* borrowed from the schema snapshot */
@@ -43,12 +44,13 @@ BASE_MUST int base_view_prepare_read(struct base_arena *arena,
                                      const struct base_view_partition *partition,
                                      struct base_read *cmd);
 
+/* The base table and views for which mutations are generated, and the buffer that receives them. */
 struct base_view_writer {
     const struct base_table *table; /* the base table, from a schema snapshot */
     const struct base_table *only;  /* one of its views, or NULL for all */
-    int64_t now_s;
-    struct base_buf *out; /* view mutations are appended here */
-    size_t count;         /* number of mutations appended */
+    int64_t now_s;                  /* current time, for the local deletion time of tombstones */
+    struct base_buf *out;           /* view mutations are appended here */
+    size_t count;                   /* number of mutations appended */
 };
 /* Appends the view mutations that result from `mutations`, which all belong to one partition.
  * `before` is the result of the read from base_view_prepare_read(), executed before they are
@@ -67,9 +69,9 @@ BASE_MUST int base_view_put_row(struct base_view_writer *w, struct base_slice pk
 struct base_view_scan {
     /* The key of the last row scanned. An empty `ckey` means that the partition is finished. */
     struct base_buf pkey, ckey;
-    struct base_buf start; /* the start key and the slice of the current read */
-    struct base_range rest;
-    uint64_t rows; /* total rows scanned */
+    struct base_buf start;  /* storage for the start key of the current read */
+    struct base_range rest; /* the slice that a read uses to finish a partition */
+    uint64_t rows;          /* total rows scanned */
 };
 /* Frees the buffers of a scan. */
 void base_view_scan_fini(struct base_view_scan *scan);
@@ -97,6 +99,7 @@ BASE_MUST int base_view_find_base_key(const struct base_table *table, const stru
                                       const struct base_view_row *row, struct base_arena *arena,
                                       struct base_view_row *out, struct base_err *err);
 
+/* The options and results of checking the rows of one view. */
 struct base_view_check {
     struct base_view_writer writer; /* `only` is the view; receives the deletions */
     /* Also delete data that the base table has neither received nor superseded. If the write of

@@ -15,7 +15,7 @@ struct base_view;
 bool basei_view_selects_row(const struct base_view *view, const struct base_table *table,
                             const struct base_slice *keys);
 
-/* A change to one base row. */
+/* A change to one base row. basei_view_change() appends the view mutations that result from it. */
 struct basei_view_change {
     struct base_slice pkey, ckey;
     struct base_slice before, after;  /* merged, with deletions applied; empty if absent */
@@ -38,7 +38,8 @@ BASE_MUST int basei_view_decode_key(const struct base_table *table, const struct
 /* Where a base row belongs in a view. */
 struct basei_view_location {
     struct base_slice pkey, ckey; /* empty if the view has no row for it */
-    /* With a moving column, the timestamp and path of the view liveness cell, which is a tombstone
+    /* If the view has a moving column (a key column that is not in the base table's primary key),
+     * `ts` and `order` are the timestamp and path of the view liveness cell, which is a tombstone
      * if there is no row. Otherwise `ts` is the greatest timestamp in the base row and its
      * deletion. */
     int64_t ts;

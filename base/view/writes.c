@@ -16,6 +16,8 @@
 
 /* Grouping mutations by partition. */
 
+/* Appends `mutation` to the entry for its partition in the hash table `slots`. A new entry is also
+ * linked at *end, the tail of the result list. */
 static int add_mutation(struct base_arena *arena, struct base_view_partition *slots[],
                         struct base_view_partition ***end, const struct base_table *table,
                         struct base_slice pkey, struct base_slice mutation)
@@ -70,6 +72,7 @@ struct written {
     size_t row_count, range_count;
 };
 
+/* Counts the rows and the range deletions in the mutations. */
 static int count_parts(struct base_slice mutations, size_t *rows, size_t *ranges)
 {
     struct base_reader in = base_reader(mutations);
@@ -90,6 +93,7 @@ static int compare_rows(const void *a, const void *b)
                               ((const struct base_mutation_row_part *)b)->ckey);
 }
 
+/* Decodes the mutations into *out, with the rows sorted by clustering key. */
 static int decode_mutations(struct base_slice mutations, struct written *out)
 {
     size_t rows, ranges;
@@ -150,22 +154,23 @@ int base_view_prepare_read(struct base_arena *arena, const struct base_view_part
     return find_slices(arena, base_buf_view(&partition->mutations), &cmd->slices);
 }
 
-/* Merging the old rows with the write. */
+/* The state of merging a partition's old rows with the write. */
 
 struct walk {
     struct base_view_writer *w;
     struct written written;
     struct base_marker *markers; /* bounds of the mutations' range deletions */
     size_t marker_count, marker_at, row_at;
-    struct base_source *before;
+    struct base_source *before; /* iterator over the old rows */
     struct base_partition partition;
-    struct base_item item;     /* the next item from `before` */
-    struct base_deletion open; /* the existing range deletion that covers `item` */
-    struct base_buf after;
+    struct base_item item;       /* the next item from `before` */
+    struct base_deletion open;   /* the existing range deletion that covers `item` */
+    struct base_buf after;       /* the current row after the write */
     struct base_slice *versions; /* scratch array for the versions of one row */
     struct base_err *err;
 };
 
+/* Reads the next old row or range tombstone marker into walk->item. */
 static int next_old(struct walk *walk)
 {
     if (walk->partition.pkey.len == 0) {
@@ -187,6 +192,8 @@ static struct base_deletion deletion_at(struct walk *walk, struct base_slice cke
                : walk->written.deletion;
 }
 
+/* Merges the old row `before`, which may be empty, with the written versions of the row and the
+ * deletions that cover it, and appends the resulting view mutations. */
 static int change_row(struct walk *walk, struct base_slice ckey, struct base_slice before)
 {
     struct base_deletion brought = deletion_at(walk, ckey),
@@ -225,6 +232,7 @@ static int change_row(struct walk *walk, struct base_slice ckey, struct base_sli
     return basei_view_change(walk->w, &change, walk->err);
 }
 
+/* Calls change_row() for every row that is old, written or both, in clustering order. */
 static int walk_rows(struct walk *walk)
 {
     int rc = next_old(walk);

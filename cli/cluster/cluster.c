@@ -20,11 +20,12 @@ enum { POLL_MS = 200, DEAD_MS = 60000 };
 enum { END_TIMEOUT_MS = 10000, END_POLL_MS = 20 };
 enum { STOP_TIMEOUT_MS = 30000, KILL_TIMEOUT_MS = 60000, NODES_DEFAULT = 3, RF_DEFAULT = 3 };
 
+/* One invocation of a subcommand: its parsed arguments and the cluster that it acts on. */
 struct job {
     const struct cli_options *options;
     const struct cli_command *command;
-    const char *dir, *dcs;
-    unsigned count, rf; /* 0 if not given */
+    const char *dir, *dcs; /* The values of --dir and --dc. */
+    unsigned count, rf;    /* the values of -n and --rf; 0 if not given */
     bool json, any_port;
     char **names;                            /* the NODE arguments */
     char settings[CLI_CLUSTER_SETTINGS_MAX]; /* lines for ringlet.yaml, from --set */
@@ -33,6 +34,8 @@ struct job {
     struct base_err *err;
 };
 
+/* Returns true if a NODE argument names the node ("node2", "2" or its address), or if there are no
+ * such arguments. */
 static bool is_chosen(const struct job *job, const struct cli_cluster_node *node)
 {
     for (int i = 0; i < job->name_count; i++)
@@ -74,6 +77,8 @@ static void print_progress(const struct job *job, const char *fmt, ...)
 
 /* Planning a new cluster. */
 
+/* Appends node `number`, at the address 127.0.0.`number`, to the cluster's description in
+ * memory. */
 static void add_node(struct cli_cluster *cluster, unsigned number, struct base_slice dc,
                      unsigned rack)
 {
@@ -116,6 +121,7 @@ static int plan_dcs(struct cli_cluster *cluster, const char *dcs, struct base_er
     }
 }
 
+/* Fills in job->cluster from the options of create. Touches no files. */
 static int plan(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
@@ -158,6 +164,7 @@ static enum cli_node_state get_stable_state(const struct job *job,
     return state;
 }
 
+/* Starts the selected nodes that are stopped, and waits until all running nodes are ready. */
 static int start_nodes(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
@@ -293,6 +300,7 @@ static int check_plan(const struct job *planned)
     return rc;
 }
 
+/* Creates the cluster, or checks that an existing one matches the options, and starts its nodes. */
 static int run_create(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
@@ -373,7 +381,8 @@ static int stop_nodes(const struct job *job, int first)
             ended = rc == BASE_OK &&
                     cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, KILL_TIMEOUT_MS);
         }
-        if (ended && (forced || first == SIGKILL)) /* a killed node cannot withdraw its own token */
+        /* a killed node cannot remove the authentication token that it published */
+        if (ended && (forced || first == SIGKILL))
             net_token_withdraw(node->address, cluster->port);
         if (rc == BASE_OK && !ended)
             rc = base_err_set(job->err, BASE_E_TIMEOUT, "timed out waiting for %s to exit",
@@ -452,6 +461,7 @@ static int run_resume(const struct job *job)
 
 /* Adding and removing members. */
 
+/* Adds a node with the next number and starts it. Removes it again if it fails to start. */
 static int run_add(const struct job *job)
 {
     struct cli_cluster *cluster = job->cluster;
@@ -584,6 +594,7 @@ static int run_status(const struct job *job)
     return BASE_OK;
 }
 
+/* Fetches the current status of the nodes and prints the cluster as JSON. */
 static void show_now(const struct cli_cluster *cluster)
 {
     struct cli_cluster_view view;
@@ -730,6 +741,7 @@ static int parse_arguments(struct job *job, int argc, char **argv)
     return rc;
 }
 
+/* Runs subcommands[which], after loading and locking the cluster as that entry requires. */
 static int perform(struct job *job, size_t which)
 {
     int rc = BASE_OK;

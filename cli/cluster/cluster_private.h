@@ -43,9 +43,11 @@ struct cli_cluster {
     size_t node_count;
     int lock_fd; /* DIR/lock, or -1 if it is not held */
     int port_fd; /* socket that reserves the port against other commands, or -1 */
-    /* State of `run` (run.c). If `is_bound` is set, the nodes exit with this process. */
+    /* State of `ringlet cluster run` (run.c). If `is_bound` is set, the nodes exit with this
+     * process. `has_pipe` means that standard input is a pipe or socket, whose closing ends the
+     * cluster. */
     bool is_bound, has_pipe;
-    int signal_fd;
+    int signal_fd; /* signalfd for SIGINT, SIGTERM and SIGHUP, or -1 */
 };
 
 /* Files (files.c). */
@@ -126,8 +128,8 @@ void cli_cluster_show_json(const struct cli_cluster *cluster, const struct cli_c
  * then on, only cli_cluster_wait_for_shutdown() observes SIGINT, SIGTERM, SIGHUP and, if standard
  * input is a pipe, its closing. */
 BASE_MUST int cli_cluster_bind_lifetime(struct cli_cluster *cluster, struct base_err *err);
-/* Sleeps for at most `ms` milliseconds. Returns true immediately when a bound cluster should shut
- * down, and false otherwise. */
+/* Sleeps for at most `ms` milliseconds. Returns true as soon as a cluster that is tied to this
+ * process should shut down, and false otherwise. */
 bool cli_cluster_wait_for_shutdown(const struct cli_cluster *cluster, int ms);
 
 /* HTTP requests to the nodes, and port selection (status.c). */

@@ -26,6 +26,7 @@ void cli_cluster_init(struct cli_cluster *cluster, const char *dir)
     snprintf(cluster->dir, sizeof cluster->dir, "%s", dir);
 }
 
+/* Sets `path` to DIR/NAME. */
 static void path_of(const struct cli_cluster *cluster, const char *name,
                     char path[CLI_CLUSTER_PATH_MAX])
 {
@@ -117,6 +118,7 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     return rc;
 }
 
+/* Returns the integer member `key` of a JSON object, or 0 if it is missing. */
 static uint64_t get_u64(struct base_slice json, const char *key)
 {
     struct base_slice value = base_json_member(json, key);
@@ -126,6 +128,8 @@ static uint64_t get_u64(struct base_slice json, const char *key)
     return strtoull(text, NULL, 10);
 }
 
+/* Copies the string member `key` of a JSON object to `out`. Returns false if it is missing, empty
+ * or too long, or contains a NUL. */
 static bool get_str(struct base_slice json, const char *key, char *out, size_t size)
 {
     struct base_buf text;
@@ -230,6 +234,7 @@ bool cli_cluster_exists(const struct cli_cluster *cluster)
     return exists(path);
 }
 
+/* Returns true if the directory contains nothing except the lock file. */
 static bool is_empty(const char *path)
 {
     DIR *dir = opendir(path);
@@ -319,6 +324,7 @@ static int put_seeds(const struct cli_cluster *cluster, const struct cli_cluster
     return rc == BASE_OK ? base_buf_printf(text, "\"\n") : rc;
 }
 
+/* Writes the node's ringlet.yaml. */
 static int make_configuration(const struct cli_cluster *cluster,
                               const struct cli_cluster_node *node, struct base_err *err)
 {

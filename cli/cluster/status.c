@@ -72,6 +72,7 @@ unsigned short cli_cluster_cql_port(const struct cli_cluster *cluster)
     return (unsigned short)(port <= UINT16_MAX ? port : cluster->port - (TO - FROM));
 }
 
+/* Returns true if `port` is free on the node's address. Otherwise sets *errnum to the reason. */
 static bool can_bind(unsigned short port, const struct cli_cluster_node *node, int *errnum)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
@@ -168,7 +169,8 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
 
 /* Status. */
 
-/* Fills `seen` from a response of /api/v1/status. Returns false if the response is malformed. */
+/* Sets seen[i] to the nodetool status code of node i, such as "UN", from a response of
+ * /api/v1/status. Returns false if the response is malformed. */
 static bool parse_status(const struct cli_cluster *cluster, struct base_slice json, char (*seen)[3])
 {
     struct base_json_walk walk;
@@ -230,8 +232,8 @@ bool cli_cluster_is_stopping(const struct cli_cluster *cluster, const struct cli
 
 /* Readiness. */
 
-/* Returns true if the node at index `at` is ready and sees all running nodes as UN. Otherwise
- * writes the reason to `why`. */
+/* Returns true if the node at index `at` is ready and sees all running nodes (those flagged in
+ * `runs`) as UN, that is, up and normal. Otherwise writes the reason to `why`. */
 static bool is_ready(const struct cli_cluster *cluster, size_t at, const bool *runs, char *why,
                      size_t size)
 {
@@ -281,6 +283,8 @@ static void end_progress(void)
         fputs("\r\033[K", stderr);
 }
 
+/* Returns STOPPED, after printing the end of its log, if a node that this command started has
+ * exited. */
 static int check_children(struct cli_cluster *cluster, struct base_err *err)
 {
     char how[128];

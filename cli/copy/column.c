@@ -3,8 +3,10 @@
  * A cell is a single value, a collection element or a UDT field. Each keeps its own write time and
  * expiry. If the target has the row already (struct cli_row_over), only the cells that differ are
  * written, and elements that the source lacks get tombstones of their own: deleting the whole
- * collection would also shadow the older elements that must stay. README.md explains the
- * timestamps. */
+ * collection would also shadow the older elements that must stay.
+ *
+ * The row's "floor" is the latest write time at which target data yields to the source. Anything
+ * later was written by another client during the copy. README.md explains the timestamps. */
 #include "base/row/cell_path.h"
 #include "base/row/multicell.h"
 #include "base/type/type.h"
@@ -44,11 +46,13 @@ static struct cursor open_cursor(const struct cli_row_span *span)
 
 /* Comparing cells. */
 
+/* Returns true if both write times are known. A cassandra:// side does not report all of them. */
 static bool have_times(const struct base_cell *a, const struct base_cell *b)
 {
     return a->ts != BASE_TS_UNKNOWN && b->ts != BASE_TS_UNKNOWN;
 }
 
+/* Returns true if neither cell expires, or both do within CLI_COPY_EXPIRY_SLACK_S of each other. */
 static bool expire_together(const struct base_cell *a, const struct base_cell *b)
 {
     if (!(a->flags & b->flags & BASE_CELL_EXPIRING))
@@ -66,6 +70,7 @@ static bool is_copy_of(const struct base_cell *target, const struct base_cell *s
             (target->ts >= source->ts && expire_together(source, target)));
 }
 
+/* Sets over->retimed if the write times of two otherwise equal cells differ. */
 static void note_write_time(const struct base_cell *source, const struct base_cell *target,
                             struct cli_row_over *over)
 {
@@ -108,6 +113,7 @@ int64_t cli_row_write_time(const struct cli_row_copy *copy, const struct cli_row
     return over && over->raises && ts <= over->floor ? over->floor + 1 : ts;
 }
 
+/* Appends the cell under the target's column id, and records its write time in copy->written_us. */
 static int put_cell(const struct column_copy *c, struct base_cell cell)
 {
     cell.column = c->pair->to;
@@ -166,6 +172,7 @@ static int replace_column(const struct column_copy *c)
     return rc;
 }
 
+/* Deletes, at the floor, a column that only the target has, if any of its cells must go. */
 static int delete_column(const struct column_copy *c)
 {
     bool needed = false;

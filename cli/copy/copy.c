@@ -21,21 +21,24 @@
 
 #define PAUSE_US 200000 /* between two passes */
 
+/* The arguments and the state of one run of the command. */
 struct job {
     const struct cli_options *options;
     struct cli_side from, to;
     struct cli_names names;
     struct base_schema *before; /* the target's schema at the start of this run */
     const char *from_secret, *to_secret;
-    unsigned jobs;
+    unsigned jobs; /* number of worker threads */
     int consistency;
-    bool unchecked, follows;
+    bool unchecked, follows; /* The options --no-check and --follow. */
+    /* The rows that this run wrote with recent timestamps, and the rows that it has found
+     * different. */
     struct cli_written *written, *attempts;
     struct base_buf caveats; /* warnings about the current pass, not printed yet */
     int64_t began_us;
     char state_path[CLI_STATE_PATH_MAX]; /* empty if there is no progress file */
-    FILE *state;
-    unsigned different; /* number of tables that differ */
+    FILE *state;                         /* the progress file, or NULL */
+    unsigned different;                  /* number of tables that differ */
 };
 
 static void interrupt(int signal)
@@ -46,6 +49,8 @@ static void interrupt(int signal)
 
 /* Source and target. */
 
+/* Opens a cluster or data directory and waits until it is ready. A missing directory is created
+ * unless `must_exist` is set. */
 static int open_side(const struct job *job, struct cli_side *side, const char *secret,
                      bool must_exist, struct base_err *err)
 {
@@ -84,6 +89,7 @@ static void close_side(struct cli_side *side)
 
 /* The progress file. */
 
+/* Opens the progress file, whose name is derived from the source and the target. */
 static int open_state(struct job *job, struct base_err *err)
 {
     char name[64];
@@ -103,6 +109,7 @@ static int open_state(struct job *job, struct base_err *err)
     return job->state ? BASE_OK : base_err_set(err, BASE_E_IO, "%s", strerror(errno));
 }
 
+/* Marks the parts (token ranges) of the table that an earlier run completed as done. */
 static void read_state(const struct job *job, struct cli_table_copy *copy)
 {
     char line[256];
@@ -126,6 +133,8 @@ static void read_state(const struct job *job, struct cli_table_copy *copy)
 struct pass {
     unsigned number;
     bool skipped; /* some parts were skipped because an earlier run completed them */
+    /* The rows that were written, deleted, or left with a newer write of the target, and a checksum
+     * of the rows that differed. */
     uint64_t changed, deleted, kept, sum;
     uint64_t first_attempts; /* changed rows whose timestamps were not raised (README.md) */
 };
@@ -150,6 +159,8 @@ static const char *const caveat_texts[CLI_CAVEAT_COUNT] = {
                            "had newer data or tombstones",
 };
 
+/* Adds a warning to job->caveats for each way in which rows could not be copied or compared
+ * exactly. */
 static int collect_caveats(struct job *job, const struct cli_table_copy *copy, struct base_err *err)
 {
     for (int i = 0; i < CLI_CAVEAT_COUNT; i++) {
@@ -196,6 +207,7 @@ static void print_table_result(const struct job *job, const struct cli_table_cop
                 (unsigned long long)copy->other_times);
 }
 
+/* Compares both sides after the copy, unless --no-check or --follow was given. */
 static int verify_table(const struct job *job, struct cli_table_copy *copy, struct base_err *err)
 {
     copy->work = CLI_COPY_CHECK;
@@ -217,6 +229,7 @@ static bool needs_comparison(const struct job *job, const struct base_table *sou
     return job->follows || has_lists || base_table_has_counters(source);
 }
 
+/* Copies one table, creates its indexes and views, verifies it, and adds its counts to `pass`. */
 static int copy_table(struct job *job, const struct base_table *source, struct pass *pass,
                       struct base_err *err)
 {
@@ -277,6 +290,7 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
     return BASE_OK;
 }
 
+/* Performs one pass: copies the schema and then every selected table. */
 static int copy_all(struct job *job, struct pass *pass, struct base_err *err)
 {
     struct base_schema *schema = node_schema(job->from.node);
@@ -342,6 +356,7 @@ static int copy_once(struct job *job, struct base_err *err)
     return copy_all(job, &pass, err);
 }
 
+/* Opens both sides and copies. Keeps the progress file only if a failed run can be resumed. */
 static int run(struct job *job, struct base_err *err)
 {
     struct base_err ignored = {0};

@@ -1,5 +1,9 @@
-/* Private declarations of `ringlet copy`. README.md explains the timestamp rules and the term
- * "floor". */
+/* Private declarations of `ringlet copy`.
+ *
+ * Copied cells keep their write times. A row's "floor" is the latest write time at which target
+ * data still yields to the source: the microsecond before this run started, or the timestamp with
+ * which this run last wrote the row, if that is later. Target data above the floor was written by
+ * another client. README.md explains the timestamp rules. */
 #ifndef CLI_COPY_COPY_PRIVATE_H
 #define CLI_COPY_COPY_PRIVATE_H
 
@@ -73,24 +77,27 @@ struct cli_row_pair { /* a non-key column and its ids at the source and the targ
     bool is_multicell;
     bool is_list; /* a multi-cell list */
 };
-struct cli_row_span { /* the cells of one column in the current row */
+struct cli_row_span { /* the cells of one column in the current row, starting at `at` */
     struct base_cells at;
     uint32_t count;
     int64_t oldest, newest; /* write times; BASE_TS_UNKNOWN if not reported */
 };
+/* The state of converting rows of the source table to mutations of the target table `to`. */
 struct cli_row_copy {
     const struct base_table *to;
     int64_t now_us;
     struct cli_row_pair *pairs; /* sorted by `to` */
     size_t pair_count;
-    struct cli_row_span *spans, *there; /* indexed by source and target column id respectively */
+    /* The cells of each column in the source's and the target's row, indexed by that side's column
+     * id. */
+    struct cli_row_span *spans, *there;
     uint32_t span_count, there_count;
     bool has_counters;
-    struct base_buf row, scratch;
-    int64_t written_us; /* the latest write time in the last row appended */
-    int64_t default_us; /* the write time for cells of the current row that have none */
-    int64_t list_ticks; /* the position of the last list element written (base_list_position) */
-    uint8_t list_node[8];
+    struct base_buf row, scratch; /* `row` holds the row being built. */
+    int64_t written_us;           /* the latest write time in the last row appended */
+    int64_t default_us;           /* the write time for cells of the current row that have none */
+    int64_t list_ticks;   /* the position of the last list element written (base_list_position) */
+    uint8_t list_node[8]; /* random node bytes for the timeuuid paths of new list elements */
     uint64_t caveats[CLI_CAVEAT_COUNT]; /* numbers of affected rows */
 };
 /* Prepares the conversion of rows of `from` to rows of `to`. The tables must have the same column
@@ -172,29 +179,35 @@ enum cli_copy_work {
     CLI_COPY_DIFFERENCES, /* read both sides, write what differs */
     CLI_COPY_CHECK,       /* read both sides, write nothing */
 };
+/* The options and the progress of copying one table, shared by the worker threads. */
 struct cli_table_copy {
     const struct cli_side *from, *to;
     const struct base_table *source, *target;
-    const char *name;
-    unsigned jobs;
+    const char *name; /* KEYSPACE.TABLE */
+    unsigned jobs;    /* number of worker threads */
     int consistency;
-    int64_t now_us;
+    int64_t now_us; /* when work on this table started */
     enum cli_copy_work work;
     bool done[CLI_COPY_PARTS]; /* parts to skip because an earlier run completed them */
     FILE *state;               /* receives a line for each completed part; may be NULL */
-    _Atomic uint64_t rows;
+    _Atomic uint64_t rows;     /* source rows read */
+    /* The numbers of parts that are complete, and of parts in which a row differed. */
     atomic_uint parts, different;
     _Atomic uint64_t caveats[CLI_CAVEAT_COUNT]; /* affected rows in the latest cli_copy_parts() */
     /* Rows that CLI_COPY_CHECK found different in their values, or only in write times and TTLs. */
     _Atomic uint64_t other_values, other_times;
     /* State of CLI_COPY_DIFFERENCES. */
     struct cli_written *written;
-    int64_t began_us;                        /* start of the run */
-    bool deletes;                            /* delete data that only the target has */
-    struct cli_written *attempts;            /* NULL: never raise a timestamp */
-    _Atomic uint64_t changed, deleted, kept; /* numbers of rows */
-    _Atomic uint64_t first_attempts;         /* changed rows whose timestamps were not raised */
-    _Atomic uint64_t sum;                    /* checksum of the rows that differed */
+    int64_t began_us; /* start of the run */
+    bool deletes;     /* delete data that only the target has */
+    /* The rows that earlier passes found different. If such a row differs again, it is written with
+     * timestamps above its floor. NULL if timestamps are never raised. */
+    struct cli_written *attempts;
+    /* The numbers of rows that were written, that were deleted, and that keep a newer write of the
+     * target. */
+    _Atomic uint64_t changed, deleted, kept;
+    _Atomic uint64_t first_attempts; /* changed rows whose timestamps were not raised */
+    _Atomic uint64_t sum;            /* checksum of the rows that differed */
 };
 /* Performs copy->work on every part that is not marked done, using copy->jobs threads, and waits
  * for them. Returns the first error of any thread, or INTERRUPTED after a signal. */

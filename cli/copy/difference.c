@@ -1,5 +1,8 @@
 /* Merge comparison of one token range at the source and the target. Both sides return their rows in
- * ring order, so a single scan of each finds the differences with very little memory. */
+ * ring order, so a single scan of each finds the differences with very little memory.
+ *
+ * A row's "floor" is the latest write time at which target data yields to the source. It is just
+ * before the start of the copy, unless the copy has since written the row (README.md). */
 #include "base/row/mutation.h"
 #include "base/row/read.h"
 #include "base/type/key.h"
@@ -78,6 +81,7 @@ static int count_mismatch(struct comparison *c, struct base_slice ckey, struct b
     return rc;
 }
 
+/* Returns the rules for overwriting the target's row `there`, including its floor. */
 static struct cli_row_over describe_target(const struct comparison *c, struct base_slice ckey,
                                            struct base_slice there)
 {
@@ -189,6 +193,8 @@ static int delete_partition(struct comparison *c)
                          : base_err_set(c->err, rc, "delete partition: %s", base_err_words(rc));
 }
 
+/* Deletes a row that only the target has, as part of a range or partition tombstone where possible.
+ * With CLI_COPY_CHECK it only counts the difference. */
 static int delete_row(struct comparison *c, const struct base_live_row *live)
 {
     struct cli_copy_worker *w = c->w;
@@ -246,6 +252,7 @@ static int enter_partition(struct comparison *c, const struct base_live_row *fro
     return here.len || there.len ? put(c, none, here, there) : BASE_OK;
 }
 
+/* Reads both sides in step, and handles each row that either of them has. */
 static int compare_all(struct comparison *c)
 {
     struct base_live_row *from = &c->from.live, *to = &c->to.live;

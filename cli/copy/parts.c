@@ -20,7 +20,7 @@
 
 volatile sig_atomic_t cli_copy_interrupted;
 
-struct pool { /* state shared by the worker threads */
+struct pool { /* state shared by the workers; `next` is the next part to claim */
     struct cli_table_copy *copy;
     pthread_mutex_t mutex;
     unsigned next, working;
@@ -46,6 +46,7 @@ static struct base_read make_part_read(const struct base_table *table, unsigned 
 
 /* Copying. */
 
+/* Writes the buffered mutations to the target. */
 static int flush(struct cli_copy_worker *w, struct base_err *err)
 {
     const struct cli_table_copy *copy = w->copy;
@@ -75,6 +76,7 @@ static int add_row(struct cli_copy_worker *w, struct base_slice pkey, struct bas
     return rc == BASE_OK && put ? cli_copy_count_mutation(w, err) : rc;
 }
 
+/* Writes every source row of a part to the target, without reading the target. */
 static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *err)
 {
     struct cli_table_copy *copy = w->copy;
@@ -153,6 +155,8 @@ static unsigned take_part(struct pool *pool)
     return part;
 }
 
+/* Records the part as complete in the progress file or, if `rc` is an error, saves the first such
+ * error. */
 static void finish_part(struct pool *pool, unsigned part, int rc, const struct base_err *err)
 {
     struct cli_table_copy *copy = pool->copy;
@@ -169,6 +173,7 @@ static void finish_part(struct pool *pool, unsigned part, int rc, const struct b
     pthread_mutex_unlock(&pool->mutex);
 }
 
+/* The main function of a worker thread, which processes parts until none is left. */
 static void *work(void *ctx)
 {
     struct pool *pool = ctx;
@@ -192,6 +197,8 @@ static void *work(void *ctx)
     return NULL;
 }
 
+/* Waits until all workers have finished, and meanwhile shows a progress line if stderr is a
+ * terminal. */
 static void show_progress(struct pool *pool)
 {
     const struct cli_table_copy *copy = pool->copy;

@@ -4,8 +4,9 @@
  * Every cell keeps its write time and TTL (column.c). A cassandra:// source does not report the row
  * marker (node/foreign/README.md), so the copied marker gets the latest write time in the row, or
  * the time of the copy if none is known, and expires with the last cell if all cells expire. If the
- * target already has the row (struct cli_row_over), only the differences are written. README.md
- * explains the timestamps. */
+ * target already has the row (struct cli_row_over), only the differences are written. The row's
+ * "floor" is the latest write time at which target data yields to the source. README.md explains
+ * the timestamps. */
 #include <stdlib.h>
 
 #include "base/checksum.h"
@@ -20,8 +21,8 @@
 struct row_times {
     int64_t oldest, newest; /* known write times; INT64_MAX and BASE_TS_UNKNOWN if there is none */
     bool has_cells;
-    bool has_untimed; /* some element has no write time */
-    bool has_permanent;
+    bool has_untimed;                /* some element has no write time */
+    bool has_permanent;              /* some cell has no TTL */
     struct base_cell last_to_expire; /* zero if no cell expires */
 };
 
@@ -162,6 +163,7 @@ static int put_marker(struct cli_row_copy *copy, const struct both_rows *rows,
     return *differs ? base_row_put_deletion(out, deletion) : BASE_OK;
 }
 
+/* Counts the ways in which this row cannot be copied or compared exactly. */
 static void count_caveats(struct cli_row_copy *copy, const struct both_rows *rows)
 {
     const struct row_times *times = &rows->source_times;
@@ -179,6 +181,7 @@ static void count_caveats(struct cli_row_copy *copy, const struct both_rows *row
 
 /* Counters. */
 
+/* Sets *total to the value of a counter column in `row`, or to 0 if it has none. */
 static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32_t column,
                         const struct base_type *type, uint64_t *total)
 {

@@ -42,6 +42,7 @@ bool cli_copy_wants_table(const struct cli_names *names, const struct base_table
     return !table->view && is_selected(names, table->keyspace, table->name);
 }
 
+/* Returns NOTFOUND unless every name is a keyspace or table of the source. */
 static int check_names(const struct cli_side *from, const struct base_schema *schema,
                        const struct cli_names *names, struct base_err *err)
 {
@@ -112,6 +113,7 @@ static int make_types(const struct cli_side *to, const struct base_keyspace *key
     return rc;
 }
 
+/* Creates the keyspace, its types and its selected tables, where the target lacks them. */
 static int make_keyspace(const struct cli_side *to, const struct base_keyspace *keyspace,
                          const struct cli_names *names, struct base_buf *text, struct base_err *err)
 {
@@ -202,6 +204,7 @@ int cli_copy_target(const struct base_schema *schema, const struct base_table *t
                       BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
+/* Returns the name of the column at `position` in the order of declaration. */
 static struct base_slice get_declared_name(const struct base_table *table, size_t position)
 {
     return table->columns[table->columns_by_id[position]].name;

@@ -11,8 +11,8 @@
 #define ROWS_MAX ((size_t)1 << 26) /* 2 GiB, at most half full */
 
 struct written_row {
-    uint64_t key; /* 0 marks a free slot */
-    int64_t newest_us;
+    uint64_t key;      /* 0 marks a free slot */
+    int64_t newest_us; /* the latest timestamp with which the row was written */
 };
 struct cli_written {
     pthread_mutex_t mutex;
@@ -46,6 +46,7 @@ void cli_written_free(struct cli_written *w)
     free(w);
 }
 
+/* Returns a nonzero checksum of the table id and the row's key. */
 static uint64_t key_of(const struct base_table *table, struct base_slice pkey,
                        struct base_slice ckey)
 {

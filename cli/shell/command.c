@@ -13,6 +13,7 @@
 
 enum { WORDS_MAX = 8, SOURCE_DEPTH_MAX = 10 };
 
+/* The tokens of one command. The first is the command's name. */
 struct words {
     struct cli_token at[WORDS_MAX];
     size_t count;           /* WORDS_MAX + 1 if there are too many */
@@ -34,6 +35,7 @@ static struct words split(struct base_slice statement)
     return w;
 }
 
+/* Reports a syntax error in cqlsh's wording. */
 static void report_improper_command(struct cli_shell *shell, const struct words *w)
 {
     char name[16];
@@ -97,7 +99,8 @@ static void do_paging(struct cli_shell *shell, const struct words *w)
 }
 
 /* Prints `*level` if the command has only `at` words. Otherwise sets it to the consistency level
- * named by word `at`. */
+ * named by word `at`. `name` labels the level in the confirmation, and `current` labels it when it
+ * is only printed. If `serial` is true, only SERIAL and LOCAL_SERIAL are accepted. */
 static void set_level(struct cli_shell *shell, const struct words *w, size_t at, const char *name,
                       const char *current, bool serial, int *level)
 {
@@ -259,6 +262,7 @@ static char *path_of(const struct cli_token *token)
     return out;
 }
 
+/* Handles "SOURCE 'file'": executes the statements of the file. */
 static void do_source(struct cli_shell *shell, const struct words *w)
 {
     struct cli_shell_input input = {0};
@@ -302,6 +306,7 @@ bool cli_shell_end_capture(struct cli_shell *shell)
     return good;
 }
 
+/* Handles "CAPTURE ['file'|OFF]", which appends query results to a file. */
 static void do_capture(struct cli_shell *shell, const struct words *w)
 {
     if (w->count == 1) {
@@ -340,6 +345,8 @@ static void do_capture(struct cli_shell *shell, const struct words *w)
 
 /* Other commands. */
 
+/* Handles "LOGIN user ['password']". If the login fails, reconnects with the previous
+ * credentials. */
 static void do_login(struct cli_shell *shell, const struct words *w)
 {
     struct base_buf text;

@@ -12,6 +12,7 @@
 
 enum { TOKENS_MAX = 256 };
 
+/* The state of one completion request. */
 struct context {
     struct cli_shell *shell;
     struct cli_token tokens[TOKENS_MAX]; /* the statement's tokens before the current word */
@@ -86,6 +87,7 @@ static void offer_keyspaces(struct context *c, const char *suffix)
     offer_query(c, "SELECT keyspace_name FROM system_virtual_schema.keyspaces", suffix);
 }
 
+/* Offers the values of column `what` of the schema table `from`, for the rows of one keyspace. */
 static void offer_of_keyspace(struct context *c, const char *what, const char *from,
                               const char *keyspace)
 {
@@ -173,6 +175,8 @@ static bool offer_columns(struct context *c)
 #define LEVELS "ANY ONE TWO THREE QUORUM ALL LOCAL_QUORUM EACH_QUORUM SERIAL LOCAL_SERIAL LOCAL_ONE"
 
 enum names { NO_NAMES, KEYSPACES, TABLES, TYPES_OF_KEYSPACE, COLUMNS };
+/* A completion rule. `names` selects the kind of schema names to offer in addition to the
+ * keywords. */
 static const struct rule {
     const char *first; /* first word of the statement; NULL matches any */
     const char *last;  /* space-separated words that precede the current word */
@@ -270,6 +274,7 @@ static const struct {
     {"truncate", "", false},
 };
 
+/* Returns true if the tokens before the current word end with the space-separated `words`. */
 static bool ends_with(const struct context *c, const char *words)
 {
     const char *starts[8];
@@ -308,6 +313,7 @@ static void offer_names(struct context *c, enum names names)
     }
 }
 
+/* Offers the completions of the first matching rule, or of the fallback table. */
 static void complete(struct context *c)
 {
     if (c->count == 0) {

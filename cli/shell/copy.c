@@ -83,6 +83,7 @@ void cli_copy_progress(struct cli_copy *c, uint64_t rows, bool last)
 
 #define ONE_PROCESS                                                                                \
     "COPY uses one process and one connection, with up to MAXINFLIGHTMESSAGES rows in flight"
+/* The syntax of an option's value. FIXED marks a cqlsh option that cannot be varied here. */
 enum form { TEXT, LETTER, NUMBER, FLAG, SECONDS, BOOLSTYLE, FIXED };
 enum direction { BOTH, TO, FROM };
 static const struct option {
@@ -152,6 +153,7 @@ static bool set_bool_style(struct cli_copy *c, const char *value)
     return c->yes && c->no && *c->no && strcasecmp(c->yes, c->no) != 0;
 }
 
+/* Returns true if `value` is one of the space-separated `words`, ignoring case. */
 static bool is_word(const char *words, const char *value)
 {
     for (size_t len; *words; words += len + (words[len] == ' ')) {
@@ -162,6 +164,7 @@ static bool is_word(const char *words, const char *value)
     return false;
 }
 
+/* Parses `value` into the option's field of `c`. Returns false if the value is invalid. */
 static bool set_option(struct cli_copy *c, const struct option *o, const char *value)
 {
     void *place = (char *)c + o->at;
@@ -192,6 +195,7 @@ static bool set_option(struct cli_copy *c, const struct option *o, const char *v
     return false;
 }
 
+/* Returns the option with this name, or NULL if there is none for the direction of the copy. */
 static const struct option *find_option(const struct cli_copy *c, const struct cli_token *name)
 {
     for (size_t i = 0; i < BASE_COUNT(options); i++)
@@ -324,6 +328,7 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
     return *count > 0;
 }
 
+/* Returns true if `name` occurs in the comma-separated `list`, which may be NULL. */
 static bool is_listed(const char *list, const char *name)
 {
     for (const char *at = list; at && *at;) {
@@ -381,6 +386,7 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
 
 /* Parsing and execution. */
 
+/* Returns the identifier in `token`, allocated in the arena, or NULL if the token is not one. */
 static const char *identifier(struct cli_copy *c, const struct cli_token *token)
 {
     struct base_buf text;
@@ -440,6 +446,7 @@ static bool parse_copy(struct cli_copy *c, struct base_slice *rest, const char *
     return c->path != NULL;
 }
 
+/* Writes the final row count and average rate to RATEFILE, if that option is set. */
 static void write_rate(const struct cli_copy *c, uint64_t rows)
 {
     FILE *file = c->rate_file ? fopen(c->rate_file, "we") : NULL;

@@ -24,31 +24,36 @@ struct flight {
     /* `values` holds the serialized values for EXECUTE, concatenated. `raw` holds the original
      * fields as a CSV line. */
     struct base_buf values, raw;
-    size_t *ends; /* end offset of each value in `values`; SIZE_MAX for null */
-    int64_t attempts;
+    size_t *ends;         /* end offset of each value in `values`; SIZE_MAX for null */
+    int64_t attempts;     /* times the row has been sent */
     uint64_t retry_at_ns; /* time of the retry after an OVERLOADED error; 0 once sent */
     bool busy;
 };
+/* The state of one COPY FROM. */
 struct import {
     struct cli_copy *copy;
-    struct base_arena arena; /* holds the prepared statement */
-    struct base_arena reply;
-    struct base_slice id, metadata_id;
+    struct base_arena arena;           /* holds the prepared statement */
+    struct base_arena reply;           /* holds the response being decoded */
+    struct base_slice id, metadata_id; /* ids of the prepared statement and its result metadata */
     const struct cql_column_spec *binds;
     size_t bind_count;
     size_t *column_of; /* index of the file column for each bind marker */
     bool has_counter;
     struct flight *flights;
+    /* The number of slots, of those in use, and of those in use that wait for a retry. */
     size_t flight_count, in_flight, backoff_count;
-    int16_t *free_list;
+    int16_t *free_list; /* stack of the indexes of unused slots */
     size_t free_count;
     struct cli_csv_record record;
     FILE *file, *error_file;
     char error_path[4096];
     int error_errno; /* errno of a failure to open or write error_file, or 0 */
     glob_t paths;
-    size_t path_at;
+    size_t path_at; /* index in `paths` of the next file to open */
+    /* `stopped` means that Ctrl-C or an error ended the reading early. `header_due` means that the
+     * next record is a header line. */
     bool at_end, is_stdin, stopped, header_due;
+    /* Totals for the report. `read` counts records, and `shown` counts rejected rows. */
     uint64_t files, read, imported, skipped, parse_errors, insert_errors, shown;
 };
 
@@ -103,6 +108,7 @@ static void report_rejected_rows(struct import *im, uint64_t failed)
                        (unsigned long long)failed, im->error_path);
 }
 
+/* Rejects a row that cannot be converted, and stops the import beyond MAXPARSEERRORS. */
 static void count_parse_error(struct import *im, const char *why, struct base_slice raw)
 {
     im->parse_errors++;
@@ -115,6 +121,7 @@ static void count_parse_error(struct import *im, const char *why, struct base_sl
     }
 }
 
+/* Rejects a row that the server refused, and stops the import beyond MAXINSERTERRORS. */
 static void count_insert_error(struct import *im, const char *kind, const char *why,
                                struct base_slice raw)
 {
@@ -333,6 +340,7 @@ static int next_record(struct import *im, bool *more, struct base_err *err)
 
 /* Rows. */
 
+/* Formats the current record as a CSV line in `raw`, for the error file. */
 static int put_raw(struct import *im, struct base_buf *raw)
 {
     int rc = BASE_OK;
@@ -380,6 +388,7 @@ static int convert_field(struct import *im, struct flight *f, size_t bind, struc
     return BASE_OK;
 }
 
+/* Queues the EXECUTE request for the row in slot `index`, and counts the attempt. */
 static int send_row(struct import *im, int16_t index, struct base_err *err)
 {
     struct flight *f = &im->flights[index];
@@ -457,6 +466,7 @@ static bool is_retryable(const struct import *im, const struct cql_error *e)
     return e->code == CQL_ERROR_WRITE_TIMEOUT && !im->has_counter;
 }
 
+/* Counts the row as imported, retries it or rejects it, according to the response. */
 static int handle_response(struct import *im, struct cql_message *m, struct base_err *err)
 {
     struct cql_prefix prefix;
@@ -561,6 +571,8 @@ static int poll_connection(struct import *im, struct base_err *err)
     return rc == BASE_E_BUSY ? BASE_OK : rc;
 }
 
+/* Sends rows and handles responses until the input ends and no request is in flight. Fails if no
+ * row completes within REQUESTTIMEOUT. */
 static int import_rows(struct import *im, struct base_err *err)
 {
     uint64_t moved_ns = cli_copy_now_ns(), moved = 0;
@@ -590,6 +602,7 @@ static int import_rows(struct import *im, struct base_err *err)
     return input_rc == BASE_OK ? rc : base_err_set(err, input_rc, "%s", input_err.text);
 }
 
+/* Rejects the rows still in flight, frees the slots' buffers and prints the summary. */
 static void report_import(struct import *im, int rc, const struct base_err *err)
 {
     struct cli_copy *c = im->copy;

@@ -15,30 +15,34 @@ struct cli_copy_column {
     const char *name; /* unquoted name */
     const char *cql;  /* quoted name, for use in statements */
     enum cli_copy_kind kind;
-    int position;
-    bool is_counter, skip;
+    int position;          /* index within the partition key or the clustering key */
+    bool is_counter, skip; /* `skip` is set if SKIPCOLS lists the column. */
 };
+/* The options and state of one COPY command. */
 struct cli_copy {
     struct cli_shell *shell;
     struct base_arena arena;
     const char *keyspace, *table, *path; /* path is NULL for STDIN and STDOUT */
-    bool to;
+    bool to;                             /* true for COPY TO, false for COPY FROM */
     struct cli_copy_column columns[CLI_COPY_COLUMNS_MAX]; /* the file's columns, in order */
     size_t column_count;
     const struct cli_copy_column *keys; /* the table's primary key columns, in key order */
     size_t key_count, keys_given;       /* primary key columns in the table, and in the file */
     struct cli_csv_dialect dialect;
-    bool header;
+    bool header; /* the first line holds the column names */
+    /* Values of the text options, which are described in help.c. */
     const char *null, *yes, *no, *date_time_format, *thousands, *skip_columns, *error_file,
         *rate_file, *begin_token, *end_token;
     char decimal_separator;
+    /* Values of the numeric options. A negative limit means no limit. */
     int64_t page_size, output_size_max, rows_max, skip_rows, parse_errors_max, insert_errors_max,
         rate, ttl, attempts_max, backoff_attempts_max, in_flight_max;
     int64_t float_digits, double_digits;
     double report_s, page_timeout_s, request_timeout_s; /* seconds; 0 if not given */
-    /* State of the progress report. */
+    /* Progress reporting: the monotonic times of the start and of the last report, and the row
+     * count of that report. */
     uint64_t started_ns, shown_ns, shown_rows;
-    double rate_now;
+    double rate_now; /* rows per second between the last two reports */
 };
 
 /* Prints "Processed: N rows; Rate: ..." to stderr if that is a terminal, at most once every

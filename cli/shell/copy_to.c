@@ -7,11 +7,12 @@
 
 struct output {
     FILE *file;
-    struct base_buf line, value;
+    struct base_buf line, value; /* scratch buffers for one line and one field */
     uint64_t rows, rows_in_file;
-    unsigned files;
+    unsigned files; /* number of files opened so far */
 };
 
+/* Closes the current output file and opens the next: PATH, then PATH.1, PATH.2 and so on. */
 static int open_next(struct cli_copy *c, struct output *out, struct base_err *err)
 {
     char path[4096];
@@ -36,6 +37,7 @@ static int open_next(struct cli_copy *c, struct output *out, struct base_err *er
     return BASE_OK;
 }
 
+/* Writes `out->line` and a newline to the file. */
 static int put_line(struct output *out, struct base_err *err)
 {
     int rc = base_buf_put_u8(&out->line, '\n');
@@ -63,6 +65,7 @@ static int put_header(const struct cli_copy *c, struct output *out, struct base_
     return rc == BASE_OK ? put_line(out, err) : base_err_set(err, rc, "the header is too long");
 }
 
+/* Writes the rows of one page, starting a new file after every MAXOUTPUTSIZE rows. */
 static int put_rows(struct cli_copy *c, const struct cql_result_info *result,
                     const struct cli_format *format, struct output *out, struct base_err *err)
 {
@@ -93,6 +96,7 @@ static int put_rows(struct cli_copy *c, const struct cql_result_info *result,
     return rc;
 }
 
+/* Builds the SELECT statement, restricted to the range of BEGINTOKEN and ENDTOKEN. */
 static int make_query(const struct cli_copy *c, struct base_buf *text)
 {
     int rc = base_buf_printf(text, "SELECT ");

@@ -78,6 +78,7 @@ static void describe_cluster(const struct driver_reply *reply, const struct cql_
     putc('\n', stdout);
 }
 
+/* Prints the result in the layout for `what`, the word that follows DESCRIBE. */
 static void show_rows(struct cli_shell *shell, struct base_arena *arena,
                       const struct cli_token *what, const struct driver_reply *reply)
 {

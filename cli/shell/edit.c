@@ -31,6 +31,7 @@ static const char *prompt_of(EditLine *line)
     return e->prompt;
 }
 
+/* Handles Ctrl-C by abandoning the line. */
 static unsigned char on_interrupt(EditLine *line, int key)
 {
     struct cli_editor *e;
@@ -77,6 +78,8 @@ static void list_words(const struct cli_completions *c)
     free(names);
 }
 
+/* Handles Tab. Inserts the common prefix of the completions, or lists them if that would add
+ * nothing. */
 static unsigned char on_complete(EditLine *line, int key)
 {
     struct cli_editor *e;

@@ -163,6 +163,7 @@ static struct base_reader kinds_of_columns(struct cli_shell *shell, struct base_
     return base_reader(reply.result.rows);
 }
 
+/* Adds the header and the formatted rows of `result` to `table`. */
 static int fill_table(struct cli_shell *shell, struct base_arena *arena,
                       const struct cql_result_info *result, struct cli_table *table)
 {
@@ -180,6 +181,8 @@ static int fill_table(struct cli_shell *shell, struct base_arena *arena,
     return rc;
 }
 
+/* Prints one page. `rows_before` is the number of rows on earlier pages, by which EXPAND numbers
+ * its rows. */
 static void show_page(struct cli_shell *shell, struct base_arena *arena,
                       const struct cql_result_info *result, bool with_header, size_t rows_before)
 {

@@ -106,6 +106,7 @@ char *cli_shell_prompt_password(const char *prompt)
 
 /* The connection. */
 
+/* Reads the cluster name and the server's versions from system.local. */
 static int query_versions(struct cli_shell *shell, struct base_err *err)
 {
     struct base_arena arena;
@@ -195,6 +196,7 @@ void cli_shell_execute(struct cli_shell *shell, struct base_slice statement)
     fflush(stdout);
 }
 
+/* Formats the prompt. `more` selects the continuation prompt of an unfinished statement. */
 static void make_prompt(const struct cli_shell *shell, bool more, char *out, size_t size)
 {
     char user_prefix[64] = "";
@@ -524,6 +526,8 @@ static int parse_arguments(struct cli_shell *shell, struct arguments *a,
     return rc;
 }
 
+/* Prompts for a missing password and connects. An interactive shell also prints the banner and
+ * opens the line editor. */
 static int start_shell(struct cli_shell *shell, const struct arguments *a, struct base_err *err)
 {
     if (shell->user && !shell->password) {
@@ -544,6 +548,7 @@ static int start_shell(struct cli_shell *shell, const struct arguments *a, struc
     return cli_editor_open(shell, !a->no_history, &shell->editor, err);
 }
 
+/* Executes the statements of -e, -f, the terminal or standard input. */
 static int run_input(struct cli_shell *shell, const struct arguments *a, struct base_err *err)
 {
     struct cli_shell_input input = {0};

@@ -26,16 +26,17 @@ struct cli_shell_input {
 struct cli_shell {
     struct driver_config config;
     struct driver_connection cql;
-    struct cli_shell_input *input;
-    struct cli_editor *editor; /* NULL if the shell is not interactive */
-    bool tty, colours;
+    struct cli_shell_input *input; /* the innermost input being read */
+    struct cli_editor *editor;     /* NULL if the shell is not interactive */
+    bool tty, colours;     /* `tty` selects terminal behaviour, such as the ---MORE--- prompt. */
     FILE *out;             /* destination of results: stdout or the CAPTURE file */
     char *capture;         /* path of the CAPTURE file, or NULL */
     char *keyspace;        /* current keyspace, or NULL */
     char *user, *password; /* owned by the shell */
+    /* Read from system.local on connecting, and owned by the shell. */
     char *cluster_name, *release_version, *cql_version;
     int consistency, serial_consistency;
-    bool tracing, expand, paging;
+    bool tracing, expand, paging; /* The settings of the TRACING, EXPAND and PAGING commands. */
     int page_size;
     bool stop;   /* EXIT was executed */
     bool failed; /* a statement has failed */
@@ -45,7 +46,7 @@ struct cli_shell {
     bool has_syntax_error;
 };
 
-/* shell.c. */
+/* Input loop, connection and error reporting (shell.c). */
 
 /* Executes the statements of `input` until its end or EXIT. Ctrl-C also ends a non-interactive
  * input. */
@@ -72,7 +73,7 @@ char *cli_shell_prompt_password(const char *prompt);
 /* Returns a NUL-terminated copy of `s` that the caller must free. Aborts if out of memory. */
 char *cli_shell_strdup(struct base_slice s);
 
-/* query.c. */
+/* Execution of CQL statements (query.c). */
 
 /* Sends a CQL statement to the server and prints its rows, warnings and trace. */
 void cli_shell_query(struct cli_shell *shell, struct base_slice statement);
@@ -82,7 +83,7 @@ struct cql_query cli_shell_make_query(const struct cli_shell *shell, struct base
 /* Prints the server warnings in `prefix`, if any, to `shell->out`. */
 void cli_shell_warnings(struct cli_shell *shell, const struct cql_prefix *prefix);
 
-/* trace.c, describe.c, help.c. */
+/* Traces, DESCRIBE and HELP (trace.c, describe.c, help.c). */
 
 /* Prints the tracing session `id`. If `wait` is true, first polls until the session is complete or
  * the wait times out. */
@@ -92,7 +93,7 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement);
 /* Prints help for each word in `topics`, or lists the topics if there is none (help.c). */
 void cli_shell_help(struct cli_shell *shell, struct base_slice topics);
 
-/* command.c. */
+/* Shell commands (command.c). */
 
 /* Executes `statement` and returns true if it is a shell command or empty. Otherwise returns false,
  * and the caller should send it to the server. */
@@ -103,7 +104,7 @@ bool cli_shell_end_capture(struct cli_shell *shell);
 void cli_shell_show_host(struct cli_shell *shell);
 void cli_shell_show_version(struct cli_shell *shell);
 
-/* edit.c, complete.c. */
+/* Line editing and tab completion (edit.c, complete.c). */
 
 /* Creates the line editor. If `history` is true, the history is loaded from the user's history file
  * and saved there on close. */
@@ -135,7 +136,7 @@ void cli_shell_complete(struct cli_shell *shell, struct base_slice text,
                         struct cli_completions *out);
 void cli_completions_fini(struct cli_completions *c);
 
-/* copy.c. */
+/* The COPY command (copy.c). */
 
 /* Parses and executes a COPY command. */
 void cli_shell_copy(struct cli_shell *shell, struct base_slice statement);

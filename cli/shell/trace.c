@@ -9,6 +9,7 @@
 
 enum { WAIT_MS_MAX = 10000 };
 
+/* A row of system_traces.sessions. The session is complete once its duration has been written. */
 struct session {
     bool found, complete;
     char client[64], coordinator[64];
@@ -17,6 +18,7 @@ struct session {
     int64_t started_ms;
 };
 
+/* Selects `columns` from system_traces.`table` for session `id`. */
 static int query_by_id(struct cli_shell *shell, struct base_arena *arena, const char *columns,
                        const char *table, struct base_uuid id, struct driver_reply *reply,
                        struct base_err *err)
@@ -98,6 +100,7 @@ static int add_row(struct cli_shell *shell, struct cli_table *table, struct base
                : rc;
 }
 
+/* Adds a table row for each event of the session, and sets `*count` to the number of events. */
 static int add_events(struct cli_shell *shell, struct base_arena *arena, struct cli_table *table,
                       struct base_uuid id, const struct session *s, size_t *count,
                       struct base_err *err)

@@ -18,7 +18,7 @@ struct result_printer {
     struct base_arena arena;
     struct base_slice *names; /* column names */
     int column_count;
-    bool more;
+    bool more;            /* the result has more than `rows_max` rows */
     struct base_buf text; /* scratch buffer, e.g. for a blob's hex digits */
 };
 
@@ -177,6 +177,7 @@ static int put_columns(const struct result_printer *a, struct base_buf *line)
     return rc == BASE_OK ? base_json_finish(&w) : rc;
 }
 
+/* Writes `line` to stdout and empties it. */
 static void print(struct base_buf *line)
 {
     fwrite(line->data, 1, line->len, stdout);
@@ -204,6 +205,7 @@ static int show_rows(struct result_printer *a, struct base_buf *line, struct bas
     return rc;
 }
 
+/* Runs a statement that has no result columns and prints the "changes" member. */
 static int show_changes(struct result_printer *a, struct base_err *err)
 {
     bool row;

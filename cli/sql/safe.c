@@ -166,6 +166,7 @@ int cli_sql_confine_process(void)
 
 /* Functions. */
 
+/* An SQL function to remove, identified by name, argument count and text encoding. */
 struct function {
     struct function *next;
     const char *name;

@@ -55,6 +55,7 @@ static int run_internal_query(struct cli_sql *sql, const char *text, const char 
     return put;
 }
 
+/* Creates virtual tables for the tables of `keyspace`. */
 static int import(struct cli_sql *sql, const char *keyspace, struct base_err *err)
 {
     return run_internal_query(sql, "SELECT ringlet_import(?1)", &keyspace, 1, NULL, err);
@@ -81,6 +82,8 @@ static int import_named(struct cli_sql *sql, const char *text, struct base_err *
 
 /* Statements. */
 
+/* Compiles the first statement of `text` and sets `*rest` to the text after it. If that fails,
+ * imports the keyspaces that the text names and tries once more. */
 static int prepare(struct cli_sql *sql, const char *text, sqlite3_stmt **out, const char **rest,
                    struct base_err *err)
 {
@@ -99,6 +102,7 @@ static int prepare(struct cli_sql *sql, const char *text, sqlite3_stmt **out, co
     return rc;
 }
 
+/* Runs all statements in `text` and prints their results. Stops at the first failure. */
 static int run(struct cli_sql *sql, const char *text, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -157,6 +161,7 @@ static const char *argument(struct base_arena *arena, const char *name, const ch
     return text;
 }
 
+/* Calls ringlet_connect() with the URL `place` and the secret and TLS options. */
 static int connect_to(struct cli_sql *sql, const struct cli_options *options, const char *place,
                       struct base_err *err)
 {
@@ -218,6 +223,8 @@ static int load_extension(sqlite3 *db, char **message, const struct sqlite3_api_
     return vtab_load(db, message, api, &loaded_host);
 }
 
+/* Opens the in-memory database with the extension loaded, and makes SIGINT interrupt its
+ * statements. */
 static int open_db(struct cli_sql *sql, struct base_err *err)
 {
     int rc = sql->safe ? cli_sql_confine_process() : SQLITE_OK;

@@ -14,6 +14,7 @@
 
 enum { OUTAGE_S_MAX = 30, RECONNECT_POLL_US = 20000, RECONNECT_DELAY_MS = 500 };
 
+/* Adds or modifies the connection's epoll registration. `how` is the epoll_ctl() operation. */
 static int watch(struct cli_stress_worker *w, struct cli_stress_connection *c, int how)
 {
     struct epoll_event e = {.events = EPOLLIN | (c->wants_write ? EPOLLOUT : 0u), .data.ptr = c};
@@ -188,6 +189,7 @@ static bool has_timed_out(const struct cli_stress_connection *c, uint64_t now_ns
     return false;
 }
 
+/* Closes the connections that have a timed-out request. Checks at most once a second. */
 static void close_timed_out(struct cli_stress_worker *w, uint64_t now_ns)
 {
     if (now_ns - w->checked_ns < CLI_STRESS_SECOND_NS)

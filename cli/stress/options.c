@@ -17,6 +17,7 @@ struct parser {
     const struct cli_command *command;
 };
 
+/* Prints a usage error saying that setting `name` requires `wants`, and returns CLI_USAGE. */
 static int fail(struct parser *p, const char *name, const char *value, const char *wants)
 {
     return cli_usage(p->command, "%s requires %s, not \"%s\"", name, wants, value);
@@ -188,6 +189,7 @@ static int set_loops(struct parser *p, const char *v)
                ? CLI_OK
                : fail(p, "loops=", v, "a number of event loops");
 }
+/* Parses a positive rate such as 1000 or 10k/s. */
 static bool rate(const char *v, double *out)
 {
     size_t len = strlen(v);
@@ -463,6 +465,7 @@ static const struct setting *find_setting(const char *group, const char *word, s
     return NULL;
 }
 
+/* Applies one argument that is not a group name. `*group` is the current group, or "" for none. */
 static int parse_argument(struct parser *p, const char **group, char *word)
 {
     const char *equals = strchr(word, '='), *paren = strchr(word, '(');

@@ -73,6 +73,7 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
     return rc;
 }
 
+/* Executes one statement of the schema file, and prefixes any error with `path`. */
 static int run_slice(struct driver_connection *cql, const char *path, struct base_slice statement,
                      struct base_err *err)
 {
@@ -145,6 +146,8 @@ static int load_columns(const struct cli_stress_options *o, struct driver_connec
     return BASE_OK;
 }
 
+/* Returns a copy of `text` in the workload's arena, or NULL if `rc` is an error or memory runs out.
+ * Empties `text`. */
 static const char *keep_text(struct cli_stress_workload *w, int rc, struct base_buf *text)
 {
     char *kept = rc == BASE_OK ? base_arena_strdup(&w->arena, base_buf_view(text)) : NULL;
@@ -196,6 +199,8 @@ static void add_statement(struct cli_stress_workload *w, const char *name, const
     w->weight_sum += weight;
 }
 
+/* Returns the weight of operation `name`: `otherwise` if no weights were given, and 0 if they omit
+ * it. */
 static unsigned weight_of(const struct cli_stress_options *o, const char *name, unsigned otherwise)
 {
     for (size_t i = 0; i < o->weight_count; i++)
@@ -230,6 +235,7 @@ static int check_weights(const struct cli_stress_workload *w, struct base_err *e
 
 /* Preparing statements. */
 
+/* Hashes a column name with FNV-1a. */
 static uint64_t salt_of(struct base_slice name)
 {
     uint64_t h = 14695981039346656037u;
@@ -252,6 +258,7 @@ static enum cli_stress_role role_of(const struct columns *columns, struct base_s
     return CLI_STRESS_REGULAR;
 }
 
+/* Allocates `*out` and fills it with the type, role and salt of each of `specs`. */
 static int take_columns(struct cli_stress_workload *w, const struct columns *columns,
                         const struct cql_column_spec *specs, size_t count,
                         struct cli_stress_column **out)

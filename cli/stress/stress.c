@@ -61,6 +61,8 @@ static uint64_t operations(const struct cli_stress_counts *c)
     return sum;
 }
 
+/* Prints one progress line. `now` holds the statistics of the last `span` seconds, and `seconds` is
+ * the time since the phase began. */
 static void show_line(const struct cli_stress_options *o, const struct cli_stress_counts *total,
                       const struct cli_stress_counts *now, double seconds, double span)
 {
@@ -308,6 +310,7 @@ static int write_histogram(const struct cli_stress_options *o, const struct resu
 
 /* The command. */
 
+/* Runs the warm-up, whose statistics are discarded, and then the measured phase. */
 static int run_phases(struct cli_stress_run *r, struct cli_stress_worker **workers,
                       struct result *result, struct base_err *err)
 {
@@ -327,6 +330,7 @@ static int run_phases(struct cli_stress_run *r, struct cli_stress_worker **worke
     return rc;
 }
 
+/* Creates the workers, runs the phases and prints the report. */
 static int run_on_cluster(struct cli_stress_run *r, struct result *result, struct base_err *err)
 {
     const struct cli_stress_options *o = r->options;
@@ -347,6 +351,7 @@ static int run_on_cluster(struct cli_stress_run *r, struct result *result, struc
     return rc;
 }
 
+/* Sets up the workload and discovers the cluster through one contact node, then runs the load. */
 static int stress(const struct cli_stress_options *o, struct cli_stress_workload *workload,
                   struct result *result, struct base_err *err)
 {

@@ -31,6 +31,7 @@ enum cli_stress_population { CLI_STRESS_SEQUENCE, CLI_STRESS_UNIFORM, CLI_STRESS
 struct cli_stress_query { /* a named query of the `user` command */
     const char *name, *text;
 };
+/* The relative frequency of a named operation, from ratio(...) or ops(...). */
 struct cli_stress_weight {
     const char *name;
     unsigned weight;
@@ -47,23 +48,24 @@ struct cli_stress_options {
     uint64_t warmup; /* number of unmeasured operations before the run */
     bool truncate;   /* truncate the table before the run */
     bool check;      /* verify the rows that are read */
-    /* -rate */
+    /* Options of -rate. As in cassandra-stress, `threads` is the number of requests in flight.
+     * `loops` is the number of workers, each a thread with an event loop. */
     unsigned threads, connections, loops;
     double rate; /* operations per second; 0 means unlimited */
     bool fixed;  /* measure latency from the scheduled time instead of the send time */
-    /* -node, -port, -mode */
+    /* Options of -node, -port and -mode. */
     const char *nodes[CLI_STRESS_NODES_MAX];
     size_t node_count;
-    bool nodes_given;
+    bool nodes_given;       /* the current -node group already has its address list */
     bool whitelist;         /* use only the listed nodes */
     const char *datacenter; /* NULL selects the first node's data centre */
     uint16_t port;
-    int version;
+    int version; /* native protocol version */
     bool lz4;
     const char *user, *password;
     bool ssl;
     struct net_tls_config tls;
-    /* -schema, -col */
+    /* Options of -schema and -col. */
     const char *keyspace, *table;
     /* The contents of the replication map of CREATE KEYSPACE. NULL selects SimpleStrategy with
      * `replication_factor`. */
@@ -76,15 +78,15 @@ struct cli_stress_options {
     struct cli_stress_weight weights[CLI_STRESS_STATEMENTS_MAX];
     size_t weight_count;
     uint64_t rows; /* rows per partition (`user` only) */
-    /* -pop */
+    /* Options of -pop, which selects the distribution of partition numbers. */
     enum cli_stress_population population;
     uint64_t first, last; /* range of partition numbers; `last` defaults to what `count` needs */
     uint64_t seed;
-    /* -log, -errors, -pid */
+    /* Options of -log, -errors and -pid. */
     const char *histogram_file;
     double interval_s;
     bool quiet, ignore_errors, json;
-    int pids[CLI_STRESS_PIDS_MAX];
+    int pids[CLI_STRESS_PIDS_MAX]; /* server processes whose CPU time is reported */
     size_t pid_count;
 };
 /* Parses the arguments into `o`. Returns CLI_OK, or CLI_USAGE after printing the reason on stderr.
@@ -103,6 +105,7 @@ enum cli_stress_role {
     CLI_STRESS_TIMESTAMP
 };
 
+/* A bind marker or result column. Its role determines how its values are generated. */
 struct cli_stress_column {
     const struct base_type *type;
     enum cli_stress_role role;
@@ -199,8 +202,10 @@ const uint16_t *cli_stress_route(const struct cli_stress_cluster *cluster, int64
 struct cli_stress_counts {
     /* latency from the send time, or the scheduled time if `fixed` */
     struct cli_histogram response;
-    struct cli_histogram service; /* latency from the send time (`fixed` only) */
-    uint64_t operations[CLI_STRESS_STATEMENTS_MAX];
+    struct cli_histogram service;                   /* latency from the send time (`fixed` only) */
+    uint64_t operations[CLI_STRESS_STATEMENTS_MAX]; /* successful operations per statement */
+    /* `rows` counts the rows returned. `wrong` and `missing` count the reads whose first row failed
+     * verification or was absent. */
     uint64_t rows, errors, wrong, missing;
     uint64_t routed; /* operations that were routed to a replica by token */
     char first_error[256];
@@ -211,6 +216,7 @@ struct cli_stress_phase { /* the warm-up or the measured run */
     uint64_t count;       /* number of operations; 0 runs until stopped */
     double duration_s;
 };
+/* The state that all workers share. */
 struct cli_stress_run {
     const struct cli_stress_options *options;
     struct cli_stress_workload *workload;
@@ -223,7 +229,8 @@ struct cli_stress_run {
 };
 
 struct cli_stress_worker;
-/* Creates worker `number` of `of` and opens its connections. Fails if it cannot open any. */
+/* Creates the worker with index `number` out of `of` workers, and opens its connections. Fails if
+ * it cannot open any. */
 BASE_MUST int cli_stress_worker_new(struct cli_stress_run *run, unsigned number, unsigned of,
                                     struct cli_stress_worker **out, struct base_err *err);
 void cli_stress_worker_free(struct cli_stress_worker *worker);

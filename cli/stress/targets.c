@@ -47,6 +47,7 @@ int cli_stress_contact(const struct cli_stress_options *o, struct driver_connect
 
 /* Matching the addresses of -node to ring members. */
 
+/* Returns the ring index of the member with this host id, or -1. */
 static int member_by_host_id(const struct driver_ring *ring, struct base_slice id)
 {
     for (size_t i = 0; i < ring->node_count && id.len == sizeof ring->nodes[i].host_id.b; i++)
@@ -83,6 +84,7 @@ static int identify_member(const struct cli_stress_options *o, const struct driv
     return member;
 }
 
+/* Returns the ring index of the member whose reported address is `host`, or -1. */
 static int member_at(const struct driver_ring *ring, const struct cli_stress_options *o,
                      const char *host)
 {
@@ -141,6 +143,8 @@ static int choose_nodes(struct cli_stress_cluster *cluster, const struct cli_str
 
 /* Routes. */
 
+/* Fills `cluster->routes` with the replicas of each token that receive requests. `index` maps ring
+ * members to positions in `cluster->nodes`. */
 static int make_routes(struct cli_stress_cluster *cluster,
                        const struct driver_replication *replication, const uint16_t *index)
 {

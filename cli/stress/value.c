@@ -16,6 +16,7 @@ uint64_t cli_stress_mix(uint64_t x)
     return x ^ (x >> 31);
 }
 
+/* Appends `size` bytes derived from `seed`. If `text` is true, they are the letters a to p. */
 static int put_bytes(uint64_t seed, size_t size, bool text, struct base_buf *out)
 {
     int rc = base_buf_reserve(out, size + 16);
@@ -34,6 +35,7 @@ static int put_bytes(uint64_t seed, size_t size, bool text, struct base_buf *out
     return BASE_OK;
 }
 
+/* Appends the low `size` bytes of `seed` in big-endian order. */
 static int put_number(uint64_t seed, size_t size, struct base_buf *out)
 {
     uint8_t b[8];
@@ -55,6 +57,7 @@ static enum prefix prefix_of(const struct base_type *type)
     return !accepts_empty_value || it.fixed_size ? PREFIX_NONE : PREFIX_VINT;
 }
 
+/* Appends one generated element with its length prefix. */
 static int put_element(const struct base_type *type, uint64_t seed, size_t size, enum prefix prefix,
                        struct base_buf *out)
 {
@@ -79,6 +82,8 @@ static int put_element(const struct base_type *type, uint64_t seed, size_t size,
     return BASE_OK;
 }
 
+/* Appends a generated collection, vector, tuple or UDT. A list has one to four elements, and a set
+ * or map has one. */
 static int put_elements(const struct base_type *type, uint64_t seed, size_t size,
                         struct base_buf *out)
 {

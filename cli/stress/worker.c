@@ -328,11 +328,15 @@ static bool is_row_correct(struct cli_stress_worker *w, const struct cli_stress_
     return true;
 }
 
+/* The outcome of one request. `wrong` and `missing` describe the first row of a verified read, and
+ * `failed` is set for an error response. */
 struct reply {
     uint64_t rows;
     bool wrong, missing, failed;
 };
 
+/* Decodes a response into `reply`. Counts an error response, and verifies the first row of a SELECT
+ * if `check` is set. */
 static int check_response(struct cli_stress_worker *w, const struct cli_stress_connection *c,
                           const struct cli_stress_slot *slot, struct cql_message *message,
                           struct reply *reply)
@@ -373,6 +377,7 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
     return BASE_OK;
 }
 
+/* Records the statistics of a response and frees its slot. */
 static int handle_response(struct cli_stress_worker *w, struct cli_stress_connection *c,
                            struct cql_message *message, uint64_t now_ns)
 {
@@ -412,6 +417,8 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
 
 /* Socket I/O. */
 
+/* Writes the queued output, and waits for EPOLLOUT if some remains. A write error closes the
+ * connection but does not fail the worker. */
 static int write_out(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
     int rc = driver_write(&c->cql, &w->err);
@@ -426,6 +433,8 @@ static int write_out(struct cli_stress_worker *w, struct cli_stress_connection *
     return cli_stress_watch(w, c);
 }
 
+/* Reads from the socket and handles every complete response. A read error closes the connection but
+ * does not fail the worker. */
 static int read_in(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
     int rc = driver_read(&c->cql, &w->err);

@@ -15,7 +15,9 @@
 enum { CLI_STRESS_TIMEOUT_S = 12 }; /* request timeout, as in cassandra-stress's driver */
 #define CLI_STRESS_SECOND_NS 1000000000u
 
-struct cli_stress_slot { /* a request in flight */
+/* A request in flight. `due_ns` is its scheduled send time, `statement` indexes the workload's
+ * statements, and `routed` is set if it went to a replica chosen by token. */
+struct cli_stress_slot {
     uint64_t due_ns, sent_ns, partition, row;
     uint16_t statement;
     int16_t next_free; /* -1 ends the free list */
@@ -24,37 +26,40 @@ struct cli_stress_slot { /* a request in flight */
 enum cli_stress_connection_state { CLI_STRESS_LOST, CLI_STRESS_READY, CLI_STRESS_OPEN };
 struct cli_stress_connection {
     struct driver_connection cql;
-    struct cli_stress_slot *slots;
-    int16_t free;
+    struct cli_stress_slot *slots; /* indexed by stream id */
+    int16_t free;                  /* first free slot, or -1 */
     unsigned slot_count, in_flight;
     unsigned node; /* index into the cluster's nodes and the worker's targets */
     _Atomic enum cli_stress_connection_state state;
-    bool wants_write;
+    bool wants_write; /* output is waiting for EPOLLOUT */
 };
-struct cli_stress_target { /* a worker's state for one node */
+/* A worker's state for one node. `round_robin` selects the next of its connections, and `open`
+ * counts those that are open. */
+struct cli_stress_target {
     unsigned first, count; /* its connections are first, first + node_count, ... */
     unsigned round_robin, open, in_flight;
     uint64_t again_ns; /* time of the next reconnection attempt */
 };
 struct cli_stress_worker {
     struct cli_stress_run *run;
-    unsigned number, of;
+    unsigned number, of; /* this worker's index, and the number of workers */
     struct cli_stress_connection *connections;
     unsigned connection_count, round_robin;
     struct cli_stress_target *targets; /* indexed by node */
+    /* Open connections, requests in flight, and this worker's share of `threads`. */
     unsigned open, in_flight, in_flight_max;
     uint64_t disconnected_ns; /* when the last connection was lost; 0 if one is open */
     uint64_t checked_ns;      /* time of the last check for request timeouts */
     uint64_t scheduled;       /* operations sent in this phase, for rate limiting */
     int epoll;
     struct base_arena arena;
-    struct base_buf scratch, key;
+    struct base_buf scratch, key; /* generated values, and the partition key for routing */
     pthread_t thread, reconnector;
     bool started;
     bool reconnector_started;
     atomic_bool reconnecting;     /* the reconnect thread is active */
     volatile sig_atomic_t ending; /* set to interrupt the reconnect thread */
-    int rc;
+    int rc;                       /* the error that ended the worker, or BASE_OK */
     struct base_err err;
     pthread_mutex_t lock; /* protects `counts` */
     struct cli_stress_counts counts;

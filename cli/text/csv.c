@@ -25,6 +25,7 @@ struct base_slice cli_csv_field(const struct cli_csv_record *record, size_t i)
     return base_slice(record->text.data + begin, record->ends[i] - begin);
 }
 
+/* Ends the current field at the end of `record->text`. */
 static int end_field(struct cli_csv_record *record, struct base_err *err)
 {
     if (record->count == CLI_CSV_FIELDS_MAX)

@@ -26,6 +26,7 @@ static int parse_literal(const struct base_type *type, struct base_slice text, s
     return base_value_from_sql(type, &value, out, err);
 }
 
+/* Parses a number after removing thousands separators and normalizing the decimal separator. */
 static int parse_number(const struct cli_csv_formats *f, const struct base_type *type,
                         struct base_slice text, struct base_buf *out, struct base_err *err)
 {
@@ -64,6 +65,8 @@ static int put_ms(int64_t ms, struct base_buf *out)
     return base_buf_put(out, b, 8);
 }
 
+/* Parses a timestamp in DATETIMEFORMAT, as milliseconds since the epoch, or as a CQL literal, in
+ * that order. */
 static int parse_timestamp(const struct cli_csv_formats *f, const struct base_type *type,
                            struct base_slice text, struct base_buf *out, struct base_err *err)
 {
@@ -246,6 +249,7 @@ static int parse_elements(const struct cli_csv_formats *f, const struct base_typ
     return rc;
 }
 
+/* Parses a collection, vector, tuple or UDT, including its brackets. */
 static int parse_collection(const struct cli_csv_formats *f, const struct base_type *type,
                             struct base_slice text, struct base_buf *out, struct base_err *err)
 {

@@ -249,6 +249,8 @@ static int put_formatted(const char *format, const struct tm *tm, unsigned ms, c
     return cli_format_put(out, CLI_GREEN, base_slice(text, len));
 }
 
+/* Appends a timestamp, given in Unix milliseconds, in UTC. Encloses it in single quotes if `quote`
+ * is true. */
 static int put_timestamp(const struct cli_format *f, int64_t ms, bool quote, struct cli_text *out)
 {
     char text[80];

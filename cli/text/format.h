@@ -27,7 +27,7 @@ struct cli_text {
 #define CLI_PLAIN "\033[0m"
 
 struct cli_format {
-    unsigned float_digits, double_digits;
+    unsigned float_digits, double_digits; /* precision passed to cli_format_float() */
     bool milliseconds;      /* print three fractional digits in timestamps instead of six */
     const char *yes, *no;   /* text of true and false */
     const char *null;       /* text of a null, also inside a tuple or UDT */

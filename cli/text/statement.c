@@ -46,6 +46,7 @@ static size_t comment_length(struct base_slice s)
     return SIZE_MAX;
 }
 
+/* Returns the length of the numeric token at the start of `s`. */
 static size_t number_end(struct base_slice s)
 {
     size_t i = s.data[0] == '-' ? 1 : 0;
@@ -57,6 +58,7 @@ static size_t number_end(struct base_slice s)
     return i;
 }
 
+/* Removes the first `len` bytes from `rest` and returns them as a token. */
 static struct cli_token cut_token(struct base_slice *rest, enum cli_token_kind kind, size_t len)
 {
     struct cli_token token = {kind, {rest->data, len}};

@@ -135,6 +135,7 @@ void cli_table_print_expanded(const struct cli_table *table, FILE *out, size_t f
 
 /* Multi-column lists of names. */
 
+/* Returns the width of the widest name in `column`, when each column holds `rows` names. */
 static size_t width_of_column(const struct base_slice *names, size_t count, size_t rows,
                               size_t column)
 {

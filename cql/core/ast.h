@@ -153,6 +153,7 @@ enum cql_operator {
     CQL_OP_LIKE,
     CQL_OP_IS_NOT_NULL,
 };
+/* The form of a relation's left side. */
 enum cql_relation_left {
     CQL_LEFT_COLUMN,  /* a single column */
     CQL_LEFT_TUPLE,   /* (a, b, …) */
@@ -228,7 +229,7 @@ struct cql_modify {
     struct cql_term *values;
     /* INSERT JSON: a STRING or BIND term, which replaces `columns` and `values` */
     const struct cql_term *json;
-    bool json_default_unset;
+    bool json_default_unset; /* DEFAULT UNSET: omitted columns keep their values */
     /* UPDATE, DELETE */
     struct cql_assignment *assignments;
     struct cql_deletion *deletions;
@@ -308,6 +309,7 @@ struct cql_statement {
     /* CREATE TABLE, CREATE MATERIALIZED VIEW (which also uses `select` and `where`) */
     unsigned primary_key_count; /* number of PRIMARY KEY (…) clauses */
     struct cql_name_item *partition_key, *clustering;
+    /* The items of CLUSTERING ORDER BY, and the last of them. */
     struct cql_name_item *clustering_order, *clustering_order_end;
     bool compact_storage;
     /* ALTER TABLE, ALTER TYPE */

@@ -1,5 +1,7 @@
-/* Types shared by all statement executors: values, prepared statement metadata, ports and
- * results. */
+/* Types shared by all statement executors: values, prepared statement metadata, ports and results.
+ * A port is a callback through which the executor asks the node to read, write or change the
+ * schema. It returns CQL_DONE, or CQL_PENDING if it will call the operation's `ready` callback
+ * later. */
 #ifndef CQL_CORE_EXECUTION_H
 #define CQL_CORE_EXECUTION_H
 
@@ -46,13 +48,14 @@ struct cql_failed_replica {
 enum { CQL_FAILED_UNKNOWN = 0, CQL_FAILED_INCOMPATIBLE_SCHEMA = 3 };
 /* The outcome of a request to replicas, with the details that native protocol errors carry. */
 struct cql_outcome {
+    /* Replica counts: responses needed and received, replicas alive, and error responses. */
     unsigned required, received, alive, failures;
     /* the first failed replicas whose addresses are known */
     struct cql_failed_replica failed[CQL_FAILED_MAX];
     unsigned failed_count;
     /* In the native protocol's order: SIMPLE, BATCH, UNLOGGED_BATCH, COUNTER, BATCH_LOG, CAS. */
     int write_type;
-    bool data_present;
+    bool data_present; /* the replica that was asked for data has responded */
     bool is_write;
     int consistency;
 };
@@ -100,7 +103,7 @@ struct cql_write {
  * that calls `ready`. */
 struct cql_transaction {
     struct base_transaction spec;
-    size_t written_count; /* number of mutations in what.footprint, for permission checks */
+    size_t written_count; /* number of mutations in spec.footprint, for permission checks */
     void (*ready)(struct cql_transaction *transaction);
     /* Valid after DONE: */
     int rc; /* if `decide` failed, its error */
@@ -185,7 +188,7 @@ struct cql_exec {
     const struct cql_value *values; /* by marker number; the executor validates their types */
     size_t value_count;
     int consistency, serial_consistency;
-    bool has_timestamp;
+    bool has_timestamp; /* the client supplied `timestamp_us` as the default write timestamp */
     int64_t timestamp_us;
     int32_t page_size; /* in rows; CQL_PAGE_SIZE_NONE disables paging */
     struct base_slice paging_state;
@@ -227,13 +230,15 @@ struct cql_limits {
     unsigned in_select_max;
 };
 
+/* An immutable prepared statement. `table` is NULL if the statement reads or writes no table. */
 struct cql_prepared {
     enum cql_statement_kind kind;
     const struct cql_statement *statement;
     const struct base_table *table;
+    /* descriptions of the bind markers and the result columns */
     const struct cql_column_spec *binds, *columns;
     size_t bind_count, column_count;
-    const uint16_t *pk_binds;
+    const uint16_t *pk_binds; /* numbers of the markers that form the partition key */
     size_t pk_bind_count;
     const struct cqli_select *select; /* CQL_SELECT */
     const struct cqli_modify *modify; /* INSERT, UPDATE, DELETE, BATCH */

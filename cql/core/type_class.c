@@ -28,6 +28,8 @@ static int put_hex(struct base_buf *buf, struct base_slice s)
     return rc;
 }
 
+/* Appends the class name of a type nested `depth` levels deep. A nested frozen collection or UDT is
+ * wrapped in FrozenType(...). */
 static int put_class(struct base_buf *buf, const struct base_type *type, unsigned depth);
 
 static int put_parameters(struct base_buf *buf, const struct base_type *type, unsigned depth)
@@ -117,6 +119,7 @@ static struct base_slice take_word(struct parser *p)
     return base_slice(start, (size_t)(p->r.p - start));
 }
 
+/* Consumes a hexadecimal word, the form of UDT and field names, and decodes it into the arena. */
 static int take_hex(struct parser *p, struct base_slice *out)
 {
     struct base_slice hex = take_word(p);
@@ -137,6 +140,7 @@ static int take_hex(struct parser *p, struct base_slice *out)
     return BASE_OK;
 }
 
+/* Parses one type, unwrapping any FrozenType(...) and ReversedType(...) around it. */
 static int parse_at_depth(struct parser *p, unsigned depth, bool frozen,
                           const struct base_type **out);
 
@@ -186,6 +190,7 @@ static int parse_list(struct parser *p, struct base_type *type, unsigned depth)
     return BASE_OK;
 }
 
+/* Parses the parenthesized parameters of a collection, tuple, vector or UDT. */
 static int parse_compound(struct parser *p, enum base_type_kind kind, unsigned depth, bool frozen,
                           const struct base_type **out)
 {
@@ -237,6 +242,8 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct bas
     return type->name.len && open == 0 ? BASE_OK : fail(p);
 }
 
+/* Parses the type whose unqualified class `name` has just been consumed. `start` is where the class
+ * name began, for rereading an unknown one. */
 static int parse_class(struct parser *p, const uint8_t *start, struct base_slice name,
                        unsigned depth, bool frozen, const struct base_type **out)
 {

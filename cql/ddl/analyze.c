@@ -31,6 +31,7 @@ bool cqli_is_system(struct base_slice keyspace)
            base_slice_equal(keyspace, LIT("system_virtual_schema"));
 }
 
+/* Returns UNAUTHORIZED if `keyspace` is a system keyspace that the statement may not modify. */
 static int check_not_system(struct cqli_analysis *a, struct base_slice keyspace)
 {
     const struct cql_statement *s = a->statement;
@@ -185,6 +186,8 @@ static const struct base_type *find_type(void *ctx, struct base_slice keyspace,
     return NULL;
 }
 
+/* Reports the type that `lookup` did not find, with a suggestion if another database uses that
+ * name. */
 static int unknown_type(struct cqli_analysis *a, const struct type_lookup *lookup)
 {
     struct base_slice name = lookup->missing;
@@ -400,6 +403,8 @@ int cql_analyze_ddl(struct base_arena *arena, const struct cql_statement *statem
     return rc;
 }
 
+/* Parses `text`, a fragment of CREATE TABLE selected by `entry`, into `statement`. Errors are
+ * prefixed with `what`. */
 static int parse_part(struct base_arena *arena, struct cql_statement *statement,
                       enum cqli_entry entry, struct base_slice text, const char *what,
                       struct base_err *err)

@@ -68,6 +68,7 @@ static int check_type(struct cqli_analysis *a, const struct base_type *type)
     return base_err_set(a->err, BASE_E_INVALID, "Secondary indexes are not supported on %s", what);
 }
 
+/* Checks that `column` can have an index of kind `target`. */
 static int check_target(struct cqli_analysis *a, const struct base_table *table,
                         const struct base_column *column, enum base_index_target target)
 {
@@ -238,6 +239,8 @@ static void set_change(struct cqli_analysis *a, const struct base_table *table)
     change->table_id = table->id;
 }
 
+/* Returns an existing index with the same column, target and kind (legacy or storage-attached), or
+ * NULL. */
 static const struct base_index *find_duplicate(const struct base_table *table,
                                                const struct base_index *index)
 {
@@ -250,6 +253,8 @@ static const struct base_index *find_duplicate(const struct base_table *table,
     return NULL;
 }
 
+/* Produces the change that adds `index` to table `old`. Assigns its id and keeps the indexes sorted
+ * by name. */
 static int add_index(struct cqli_analysis *a, const struct base_table *old, struct base_index index)
 {
     const struct base_index *same = find_duplicate(old, &index);
@@ -317,6 +322,7 @@ static int create_index(struct cqli_analysis *a, const struct base_keyspace *key
     return rc == BASE_OK ? add_index(a, table, index) : rc;
 }
 
+/* Produces the change that removes the index. `keyspace` is NULL if it does not exist. */
 static int drop_index(struct cqli_analysis *a, const struct base_keyspace *keyspace)
 {
     struct base_slice name = a->statement->target.name;

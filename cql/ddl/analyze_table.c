@@ -140,6 +140,8 @@ static void add_column(struct draft *draft, const struct cql_column_def *def,
 
 /* CREATE TABLE. */
 
+/* Makes column `name` the key column of the given `kind` and `position`, after checking that it may
+ * be one. */
 static int put_key(struct cqli_analysis *a, struct draft *draft, struct base_slice name,
                    enum base_column_kind kind, uint32_t position)
 {
@@ -181,6 +183,8 @@ static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct c
     return BASE_OK;
 }
 
+/* Applies the statement's PRIMARY KEY, which must be declared exactly once, on a column or as a
+ * clause. */
 static int put_primary_key(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_statement *s = a->statement;

@@ -16,6 +16,7 @@ struct draft {
     const struct base_type *params[FIELDS_MAX];
 };
 
+/* Returns true and sets `*at` to the field's index if the draft has a field `name`. */
 static bool has_field(const struct draft *draft, struct base_slice name, uint32_t *at)
 {
     for (uint32_t i = 0; i < draft->type.param_count; i++)

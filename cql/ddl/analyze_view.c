@@ -9,6 +9,7 @@
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
+/* A materialized view under construction. */
 struct draft {
     struct base_table table;
     struct base_view view;
@@ -102,6 +103,8 @@ static int check_key_type(struct cqli_analysis *a, const struct base_column *col
     return base_type_check_key(type, a->err);
 }
 
+/* Appends the base table's columns `names` to the view as key columns of `kind`, and counts them in
+ * `*count`. */
 static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct cql_name_item *names,
                     enum base_column_kind kind, size_t *count)
 {
@@ -130,6 +133,7 @@ static int put_keys(struct cqli_analysis *a, struct draft *draft, const struct c
     return BASE_OK;
 }
 
+/* Applies CLUSTERING ORDER BY, which must list all clustering columns in order. */
 static int put_order(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_name_item *order = a->statement->clustering_order;
@@ -178,6 +182,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
 
 /* WHERE. */
 
+/* Returns true if a condition of the view's WHERE clause covers `column`. */
 static bool is_restricted(const struct draft *draft, const struct base_column *column)
 {
     const struct base_column *own = base_table_column_by_id(draft->from, column->id);
@@ -190,6 +195,7 @@ static bool is_restricted(const struct draft *draft, const struct base_column *c
     return false;
 }
 
+/* Analyzes the WHERE clause and checks that it restricts every primary key column of the view. */
 static int put_conditions(struct cqli_analysis *a, struct draft *draft)
 {
     char missing[512] = "";
@@ -295,6 +301,7 @@ static int make_view_change(struct cqli_analysis *a, const struct base_keyspace 
     return rc;
 }
 
+/* Checks that the base table `from` exists and is not a view, and that the view's name is valid. */
 static int check_table(struct cqli_analysis *a, const struct base_table *from)
 {
     struct base_slice view = a->statement->target.name;
@@ -310,6 +317,7 @@ static int check_table(struct cqli_analysis *a, const struct base_table *from)
     return BASE_OK;
 }
 
+/* Checks that the base table has no counters and a nonzero gc_grace_seconds. */
 static int check_base(struct cqli_analysis *a, const struct base_table *from)
 {
     if (base_table_has_counters(from))
@@ -325,6 +333,8 @@ static int check_base(struct cqli_analysis *a, const struct base_table *from)
     return BASE_OK;
 }
 
+/* Analyzes CREATE MATERIALIZED VIEW. `old` is the existing table or view with the same name, or
+ * NULL. */
 static int create_view(struct cqli_analysis *a, const struct base_keyspace *keyspace,
                        const struct base_table *old)
 {

@@ -16,6 +16,7 @@
 
 #define OPERANDS_SIZE_MAX ((size_t)1 << 24)
 
+/* The view's conditions under construction. */
 struct where {
     struct cqli_prepare prepare; /* its table is the base table */
     struct base_view_condition *conditions;
@@ -194,6 +195,8 @@ static uint32_t count_columns(const struct cql_relation *relation)
     return count;
 }
 
+/* Converts one validated relation into conditions. A multi-column relation names consecutive
+ * columns. */
 static int add_relation(struct where *w, const struct cql_relation *relation)
 {
     const struct base_column *first = base_table_column(w->prepare.table, relation->columns->name);

@@ -17,6 +17,7 @@ struct number_option {
 struct word_option {
     const char *key, *words; /* `words` lists the allowed values as " A B " */
 };
+/* A compaction strategy and the options specific to it, grouped by the type of their values. */
 struct strategy {
     const char *name;
     struct number_option numbers[8];
@@ -66,6 +67,8 @@ static const struct strategy strategies[] = {
      .sizes = {"target_sstable_size", "min_sstable_size", "flush_size_override"}},
 };
 
+/* Removes the option from `map`, if present, and checks that its value is one of the allowed
+ * words. */
 static int check_word(struct cqli_analysis *a, struct cqli_map *map,
                       const struct word_option *option)
 {

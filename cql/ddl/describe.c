@@ -250,6 +250,7 @@ static void put_drops(struct writer *w, const struct base_table *t)
     }
 }
 
+/* Writes WITH before the first option and AND before each later one. */
 static void put_with(struct writer *w)
 {
     put_text(w, w->has_option ? "\n    AND " : " WITH ");

@@ -30,7 +30,8 @@ static int no_memory(struct describe *d)
     return base_err_no_memory(d->err, NULL);
 }
 
-/* Returns INVALID with the message that `name` was not found in `keyspace`. */
+/* Returns INVALID with the message that `name` was not found in `keyspace`. `what` precedes the
+ * name, as in "Table ", and `where` precedes the keyspace. Either may be empty. */
 static int not_found_error(struct describe *d, const char *what, struct base_slice name,
                            const char *where, struct base_slice keyspace)
 {
@@ -81,6 +82,7 @@ static int put_text_cell(struct describe *d, int rc)
 
 /* Sorting in Cassandra's order. */
 
+/* A schema object with the name by which it is sorted. */
 struct named {
     struct base_slice name;
     const void *object;
@@ -327,6 +329,7 @@ static int put_keyspace(struct describe *d, const struct base_keyspace *keyspace
 
 /* Statements. */
 
+/* Writes the rows of every keyspace. System keyspaces are included only if `all` is set. */
 static int describe_keyspaces(struct describe *d, bool all)
 {
     size_t count;
@@ -380,6 +383,7 @@ static int describe_type(struct describe *d, const struct base_keyspace *keyspac
     return not_found_error(d, "User defined type ", name, "", keyspace->name);
 }
 
+/* Describes one named table, index, type, view, function or aggregate. */
 static int describe_element(struct describe *d)
 {
     const struct cql_name *target = &d->statement->target;

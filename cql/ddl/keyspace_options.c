@@ -33,6 +33,7 @@ static int check_factor(struct cqli_analysis *a, struct base_slice value)
     return BASE_OK;
 }
 
+/* Validates the options of SimpleStrategy and fills in the default replication factor. */
 static int simple_strategy(struct cqli_analysis *a, struct cqli_map *map)
 {
     struct base_slice factor = cqli_map_take(map, "replication_factor");
@@ -64,6 +65,7 @@ static const struct cql_centre *find_centre(const struct cql_context *context,
     return NULL;
 }
 
+/* Adds a datacenter's replication factor to `map`, unless it already has one. */
 static int put_centre(struct cqli_analysis *a, struct cqli_map *map, struct base_slice centre,
                       struct base_slice factor)
 {
@@ -117,6 +119,8 @@ static void warn_of_dropped_centres(struct cqli_analysis *a, const struct base_o
     }
 }
 
+/* Validates the options of NetworkTopologyStrategy and rewrites `map` to hold one nonzero factor
+ * per datacenter, if the datacenters are known. `old` holds the previous options. */
 static int topology_strategy(struct cqli_analysis *a, const struct base_options *old,
                              struct cqli_map *map)
 {

@@ -15,6 +15,7 @@
 
 /* Values. */
 
+/* One "name = value" property that is being validated. */
 struct option {
     struct cqli_analysis *a;
     struct base_slice name;
@@ -77,7 +78,7 @@ static int get_bool(const struct option *o, bool *out)
                               BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
 }
 
-/* Simple options. */
+/* Setters of scalar options. Each validates the value and stores it in the field `at`. */
 
 static int fp_chance(const struct option *o, union base_table_option_place at)
 {
@@ -101,6 +102,8 @@ static int crc_chance(const struct option *o, union base_table_option_place at)
     return rc;
 }
 
+/* Returns true if `s` ends with `tail`, ignoring case, and is longer. Sets `*head` to the part
+ * before it. */
 static bool ends_with_nocase(struct base_slice s, const char *tail, struct base_slice *head)
 {
     size_t len = strlen(tail);
@@ -252,7 +255,7 @@ static int memtable(const struct option *o, union base_table_option_place at)
     return BASE_OK;
 }
 
-/* Map options. */
+/* Setters of map options. */
 
 static int caching(const struct option *o, union base_table_option_place at)
 {
@@ -303,6 +306,7 @@ static int chunk_length(struct cqli_analysis *a, struct cqli_map *map, struct cq
     return BASE_OK;
 }
 
+/* Validates min_compress_ratio. The value 0 is removed from `kept`, the options to store. */
 static int min_ratio(struct cqli_analysis *a, struct cqli_map *map, struct cqli_map *kept)
 {
     struct base_slice text = cqli_map_take(map, "min_compress_ratio");
@@ -357,6 +361,8 @@ static int check_compression(struct cqli_analysis *a, struct base_slice name, st
     return rc;
 }
 
+/* Validates and stores the compression option. An empty map, or 'enabled' other than true, disables
+ * compression. */
 static int compression(const struct option *o, union base_table_option_place at)
 {
     struct cqli_map map, kept;
@@ -406,6 +412,7 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
                               BASE_SLICE_ARG(mode));
 }
 
+/* Stores the extensions map. Only its tombstone_gc entry is validated. */
 static int extensions(const struct option *o, union base_table_option_place at)
 {
     struct cqli_map map;
@@ -464,6 +471,7 @@ static const struct {
     {"transactional_mode", transactional_mode},
 };
 
+/* Validates a value of the option described by `row` and stores it in `t`. */
 static int set_option(const struct option *o, const struct base_table_option *row,
                       struct base_table_options *t)
 {

@@ -1,5 +1,5 @@
-/* Preparation of terms that take their type from their receiver: literals, bind markers, null and
- * collection literals.
+/* Preparation of terms that take their type from their receiver, which is the column or argument
+ * that takes the value: literals, bind markers, null and collection literals.
  *
  * A collection is checked element by element, so that an error can name the element. The receiver
  * resolves ambiguous syntax: {} is an empty map or set, (x) is just x unless a tuple is expected,
@@ -28,6 +28,7 @@ static bool is_flexible(const struct cql_term *term)
            is_flexible(term->items->next);
 }
 
+/* Returns true if `type` accepts every literal in `term`. */
 static bool leaves_fit(const struct cql_term *term, const struct base_type *type)
 {
     if (cqli_term_is_literal(term))
@@ -54,6 +55,7 @@ bool cqli_term_is_temporal(const struct cql_term *term)
            cqli_term_is_temporal(term->items);
 }
 
+/* Returns true if the syntax and item count of the collection literal `term` suit `type`. */
 static bool takes_items(const struct cql_term *term, const struct base_type *type)
 {
     switch (term->kind) {
@@ -91,6 +93,7 @@ static uint32_t item_index(const struct base_type *type, const struct cql_term *
                                            : 0;
 }
 
+/* Sets *out to the worst match among the items of a collection literal. */
 static int match_items(struct cqli_scope *scope, const struct cql_term *term,
                        const struct base_type *type, enum cqli_match *out)
 {
@@ -214,6 +217,8 @@ static int first_type(struct cqli_scope *scope, const struct cql_term *item, uns
     return rc;
 }
 
+/* Builds the type of a tuple literal. Leaves *out unchanged if an item has no intrinsic type or the
+ * nesting is too deep. */
 static int tuple_type(struct cqli_scope *scope, const struct cql_term *term,
                       const struct base_type **out)
 {
@@ -362,6 +367,7 @@ static const char *literal_name(const struct cql_term *term, const struct base_t
     }
 }
 
+/* Reports a collection literal whose syntax or item count does not suit the receiver `to`. */
 static int refuse_items(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to)
 {
@@ -416,6 +422,7 @@ static int refuse_item(struct cqli_scope *scope, const struct cql_term *item, ui
     }
 }
 
+/* Builds the receiver name of the i-th item, such as "key(m)", "value(s)", "u.field" or "t[0]". */
 static int item_name(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
                      const struct cqli_receiver *to, struct base_slice *out)
 {
@@ -475,6 +482,8 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
     return cqli_expr_finish(scope->p, expr, out);
 }
 
+/* Prepares a bind marker and records its column spec. Returns INVALID if the marker was already
+ * prepared with another type. */
 static int prepare_bind(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, const struct cqli_expr **out)
 {
@@ -526,6 +535,8 @@ static int refuse_untyped(struct cqli_scope *scope, const struct cql_term *term)
         cqli_term_text(term, text));
 }
 
+/* Prepares a term that has an intrinsic type, and checks it against the receiver `to`, which may be
+ * NULL. */
 static int prepare_typed(struct cqli_scope *scope, const struct cql_term *term,
                          const struct cqli_receiver *to, const struct cqli_expr **out)
 {

@@ -64,6 +64,7 @@ static int eval_bind(const struct cqli_expr *expr, struct cqli_eval *eval, struc
 
 /* Collections. */
 
+/* Evaluates the i-th item of a collection, tuple, UDT or vector and appends it as an element. */
 static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *eval,
                     struct base_buf *out)
 {
@@ -121,6 +122,8 @@ int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type)
                         cqli_type_text_of(type, text));
 }
 
+/* Extracts field `expr->number` from the serialized UDT `whole`. A field that the value lacks is
+ * null. */
 static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval, struct base_slice whole,
                       struct cql_value *out)
 {
@@ -160,6 +163,7 @@ static bool is_in_range(const struct range *range, struct base_slice key)
             base_value_compare(type, key, range->upto.bytes) <= 0);
 }
 
+/* Scans the serialized set or map `whole` and records the entries within the bounds in `range`. */
 static int walk_range(struct range *range, struct cqli_eval *eval, struct base_slice whole)
 {
     struct base_elements it;
@@ -187,6 +191,7 @@ static int walk_range(struct range *range, struct cqli_eval *eval, struct base_s
     return rc;
 }
 
+/* Evaluates c[key] or c[from..to] on the serialized set or map `whole`. */
 static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval, struct base_slice whole,
                       struct cql_value *out)
 {
@@ -251,6 +256,7 @@ static int eval_index(const struct cqli_expr *expr, struct cqli_eval *eval, stru
     return BASE_OK;
 }
 
+/* Evaluates a field, element or slice of items[0]. The result is null if that value is. */
 static int eval_part(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
 {
     struct cql_value whole;

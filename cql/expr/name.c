@@ -2,7 +2,10 @@
  *
  * Column names follow Cassandra: a function is qualified by its keyspace ("system.max(v)"),
  * count(*) is "count", a cast is "cast(v as int)", and writetime and ttl are unqualified. An error
- * message shows a function name as it was written. */
+ * message shows a function name as it was written.
+ *
+ * Throughout this file, the parameter `column` is the preparation context when a result column name
+ * is being formatted, and NULL for an error message. */
 #include "cql/cql.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"

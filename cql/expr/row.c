@@ -33,6 +33,7 @@ void cqli_fetch_add(struct cqli_fetch *fetch, const struct base_column *column)
     fetch->wanted[i] = true;
 }
 
+/* Inserts the column index `column` into `list`, which is sorted by column id. */
 static void insert_by_id(const struct base_table *table, uint32_t *list, size_t *count,
                          uint32_t column)
 {
@@ -91,6 +92,7 @@ int cqli_row_init(struct cqli_row *row, const struct cqli_fetch *fetch, struct b
     return BASE_OK;
 }
 
+/* Decodes the partition key into its slots, unless the previous row had the same key. */
 static int load_partition_key(struct cqli_row *row, struct base_err *err)
 {
     const struct base_table *table = row->fetch->table;
@@ -115,6 +117,7 @@ static void set_slot_null(struct cqli_row_slot *slot)
     slot->at = 0;
 }
 
+/* Sets the slot to the bytes from offset `at` to the end of the scratch buffer. */
 static void scratch_value(struct cqli_row *row, struct cqli_row_slot *slot, size_t at)
 {
     slot->value = (struct cql_value){CQL_VALUE_SET, {NULL, row->scratch.len - at}};
@@ -165,6 +168,7 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
     return BASE_OK;
 }
 
+/* Stores a single cell's value in `slot`. A counter is converted to its 8-byte total. */
 static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot, const struct base_cell *cell)
 {
     size_t at = row->scratch.len;
@@ -233,6 +237,8 @@ static int load_columns(struct cqli_row *row, struct base_cells it, const uint32
     return rc == BASE_OK && more < 0 ? BASE_E_CORRUPT : rc;
 }
 
+/* Loads `columns` from one encoded regular or static row. If `clustered` is set, also loads the
+ * clustering values. */
 static int load_row(struct cqli_row *row, struct base_slice encoded, const uint32_t *columns,
                     size_t count, bool clustered, struct base_err *err)
 {
@@ -321,6 +327,8 @@ static int walk_begin(const struct cqli_row *row, const struct base_column *colu
     return BASE_OK;
 }
 
+/* Reads the column's next live cell. Returns 1 for a cell, 0 at the end and -1 if the row is
+ * corrupt. */
 static int walk_next(struct cell_walk *walk, struct base_cell *cell)
 {
     int more = 0;
@@ -409,6 +417,8 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
     return BASE_OK;
 }
 
+/* Computes maxwritetime, the greatest timestamp of the column's live cells, or null if it has
+ * none. */
 static int greatest_time(struct cqli_row *row, const struct base_column *column,
                          struct cql_value *out, struct base_err *err)
 {

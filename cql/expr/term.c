@@ -2,8 +2,8 @@
  * type hints. Calls are prepared in cql/function/function.c.
  *
  * Such a term is prepared once per scope (cqli_term_prepare_typed()) and then checked against its
- * receiver. All other terms take their type from the receiver (collection.c). The error messages
- * are Cassandra's. */
+ * receiver, which is the column or argument that takes the value. All other terms take their type
+ * from the receiver (collection.c). The error messages are Cassandra's. */
 #include "base/schema/schema.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
@@ -15,6 +15,8 @@
 
 /* Cache of prepared terms. */
 
+/* Returns the slot that holds `term`, or the empty slot for it, by linear probing. `size` is a
+ * power of two. */
 static size_t memo_slot(const struct cqli_memo *memo, size_t size, const struct cql_term *term)
 {
     size_t at = ((uintptr_t)term >> 4) * 0x9E3779B97F4A7C15u & (size - 1);
@@ -134,6 +136,7 @@ int cqli_inner_name(struct cqli_prepare *p, const char *what, struct base_slice 
     return BASE_OK;
 }
 
+/* Prepares an element selection c[key] or a slice c[from..to]. */
 static int prepare_part(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_expr **out)
 {
@@ -201,6 +204,7 @@ int cqli_term_named_type(struct cqli_scope *scope, struct base_slice text,
     return BASE_OK;
 }
 
+/* Prepares a type hint, "(type) term", which acts as the receiver of its operand. */
 static int prepare_hint(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_expr **out)
 {

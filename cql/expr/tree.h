@@ -172,7 +172,7 @@ BASE_MUST int cqli_term_named_type(struct cqli_scope *scope, struct base_slice t
 BASE_MUST int cqli_term_put(const struct cql_term *term, struct cqli_prepare *column,
                             struct base_buf *out);
 #define CQLI_TERM_TEXT 256
-/* for messages; truncates */
+/* Writes `term` as CQL into `text`, truncated to fit, and returns `text`. For error messages. */
 const char *cqli_term_text(const struct cql_term *term, char text[CQLI_TERM_TEXT]);
 
 /* Evaluation (eval.c, bound_value.c). */

@@ -39,6 +39,7 @@ void cqli_accumulator_reset(struct cqli_accumulator *a)
                                    .storage_size = a->storage_size};
 }
 
+/* Copies `value` into the accumulator's buffer and makes it the current value. */
 static int retain_value(struct cqli_accumulator *a, struct base_slice value, struct base_err *err)
 {
     if (value.len > a->storage_size) {
@@ -77,6 +78,8 @@ static int add_exact(struct cqli_accumulator *a, struct base_slice value, struct
     return rc;
 }
 
+/* Performs one step of Kahan summation. If the sum for AVG overflows a double, the summation
+ * continues in a long double. */
 static void add_float(struct cqli_accumulator *a, double v)
 {
     double before = a->floats.sum, corrected = v - a->floats.compensation;
@@ -123,6 +126,7 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
     return BASE_OK;
 }
 
+/* Appends the sum or average of varints or decimals. */
 static int put_exact(const struct cqli_accumulator *a, struct base_buf *out)
 {
     const bool varint = a->type->kind == BASE_TYPE_VARINT;
@@ -141,6 +145,7 @@ static int put_exact(const struct cqli_accumulator *a, struct base_buf *out)
     return rc;
 }
 
+/* Appends the sum or average of floats or doubles. */
 static int put_float(const struct cqli_accumulator *a, struct base_buf *out)
 {
     double total = a->floats.sum + a->floats.compensation;

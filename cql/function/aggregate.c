@@ -31,6 +31,8 @@ struct cqli_aggregation {
 
 /* Nodes. */
 
+/* Adds a node for each aggregate in `expr` and for each maximal non-constant subexpression that has
+ * no aggregate. */
 static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *expr)
 {
     if (!expr || expr->is_constant)
@@ -55,6 +57,8 @@ static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *exp
     return BASE_OK;
 }
 
+/* Supplies the value of a node while a selector is evaluated over the group. Clears *found if
+ * `expr` is a call above the nodes, which the evaluator must compute itself. */
 static int value_of(const struct cqli_group *group, const struct cqli_expr *expr,
                     struct cqli_eval *eval, bool *found, struct cql_value *out)
 {
@@ -122,6 +126,8 @@ static int retain_first_value(struct cqli_aggregation *a, struct node *node,
 
 /* Rows. */
 
+/* Feeds the current row to one node. An aggregate accumulates its argument. Any other node saves
+ * its value if this is the group's first row. */
 static int add_node(struct cqli_aggregation *a, struct node *node, struct cqli_eval *eval)
 {
     struct cql_value value = {0};

@@ -17,17 +17,20 @@ enum cqli_aggregate { CQLI_COUNT, CQLI_MIN, CQLI_MAX, CQLI_SUM, CQLI_AVG };
 struct cqli_accumulator {
     struct base_arena *arena;
     enum cqli_aggregate op;
-    const struct base_type *type;
-    uint64_t count;
-    __int128 whole; /* SUM and AVG of fixed-size integers */
+    const struct base_type *type; /* the type of the input values */
+    uint64_t count;               /* number of values added */
+    __int128 whole;               /* SUM and AVG of fixed-size integers */
     struct {
         double sum, compensation, plain;
         long double large; /* AVG: the sum after it has overflowed a double */
         bool is_large;
-    } floats; /* SUM and AVG of float and double */
+        /* SUM and AVG of float and double. `sum` and `compensation` are the state of Kahan summation.
+     * `plain` is the sum without compensation, which is used when infinite inputs turn the Kahan
+     * sum into NaN. */
+    } floats;
     bool has_value;
     struct base_slice value; /* MIN and MAX; SUM and AVG of varint and decimal */
-    uint8_t *storage;
+    uint8_t *storage;        /* the reusable buffer that `value` points into */
     size_t storage_size;
 };
 /* Initializes an empty accumulator. SUM and AVG require a numeric type. */

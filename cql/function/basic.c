@@ -9,6 +9,7 @@
 #include "cql/core/message.h"
 #include "cql/expr/eval.h"
 
+/* Returns a random (version 4) UUID. */
 static int run_uuid(const struct cqli_expr *call, const struct cql_value *args,
                     struct cqli_eval *eval, struct cql_value *out)
 {
@@ -61,6 +62,7 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
     return rc == BASE_E_NOMEM ? cqli_eval_no_memory(eval) : rc;
 }
 
+/* Checks that the arguments match the partition key columns of the statement's table. */
 static int infer_token(struct cqli_scope *scope, const struct cqli_factory *factory,
                        const struct cql_term *call, const struct cqli_receiver *to,
                        const struct base_type **types, const struct base_type **result)

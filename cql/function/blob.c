@@ -10,6 +10,8 @@ static int run_as_blob(const struct cqli_expr *call, const struct cql_value *arg
     return BASE_OK;
 }
 
+/* Implements blob_as_TYPE. Fails with INVALID unless the bytes are a valid serialized value of the
+ * type. */
 static int run_from_blob(const struct cqli_expr *call, const struct cql_value *args,
                          struct cqli_eval *eval, struct cql_value *out)
 {

@@ -77,6 +77,7 @@ static int cast_to_number(const struct base_type *from, enum base_type_kind to,
     return cqli_number_put_i64(to, v, out);
 }
 
+/* Casts a timestamp, date or timeuuid to a timestamp or date. */
 static int cast_to_time(const struct base_type *from, enum base_type_kind to,
                         struct base_slice value, struct cqli_eval *eval, struct base_buf *out)
 {

@@ -33,6 +33,7 @@ static int run_keys_or_values(const struct cqli_expr *call, const struct cql_val
     return cqli_eval_take(eval, &buf, rc, out);
 }
 
+/* Implements collection_count. A serialized collection starts with its 4-byte element count. */
 static int run_count(const struct cqli_expr *call, const struct cql_value *args,
                      struct cqli_eval *eval, struct cql_value *out)
 {

@@ -1,8 +1,9 @@
 /* Function overload resolution (Cassandra's FunctionResolver) and preparation of calls.
  *
  * 1. Among the overloads of a name, an exact match wins. Otherwise there must be exactly one weak
- *    match. If there is a receiver, only overloads whose result it accepts are considered. The
- *    error messages are Cassandra's.
+ *    match, whose arguments are assignable but not of the same types. If there is a receiver (`to`,
+ *    the column or parameter that takes the result), only overloads whose result it accepts are
+ *    considered. The error messages are Cassandra's.
  * 2. All functions are in the system keyspace. Those that were spelled differently before Cassandra
  *    5, such as toDate, have both names.
  * 3. A function receives nulls only if it has CQLI_FN_NULLS. Otherwise a null argument makes the
@@ -62,6 +63,8 @@ static const struct cqli_function *next_signature(struct base_slice name, size_t
     return NULL;
 }
 
+/* Returns true if the called function takes its result type from the receiver, as from_json
+ * does. */
 static bool takes_receiver(const struct cql_term *term)
 {
     BASE_ASSERT(term->kind == CQL_TERM_CALL);
@@ -126,6 +129,8 @@ static int put_signature(const struct cqli_function *f, bool first, struct base_
                          : rc;
 }
 
+/* Sets *out to how well `call` matches the overload `f`, which is the weakest match of any
+ * argument. */
 static int match_signature(struct cqli_scope *scope, const struct cqli_function *f,
                            const struct cql_term *call, const struct cqli_receiver *to,
                            enum cqli_match *out)
@@ -236,6 +241,7 @@ static int resolve(struct cqli_scope *scope, const struct cql_term *call,
 
 /* Factories. */
 
+/* Prepares a call of a generic function, whose factory infers the argument and result types. */
 static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *factory,
                            const struct cql_term *call, const struct cqli_receiver *to,
                            const struct cqli_expr **out)
@@ -309,6 +315,7 @@ static int prepare_named(struct cqli_scope *scope, const struct cql_term *call,
                           call->item_count, out);
 }
 
+/* Checks that the receiver accepts the result type of `expr`. */
 static int check_result(struct cqli_scope *scope, const struct cql_term *term,
                         const struct cqli_receiver *to, const struct cqli_expr *expr)
 {

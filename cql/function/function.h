@@ -12,6 +12,7 @@
 struct base_arena;
 struct cqli_aggregation;
 
+/* A table of functions with fixed signatures. Each overload has its own entry. */
 struct cqli_signatures {
     const struct cqli_function *items;
     size_t count;
@@ -24,7 +25,8 @@ struct cqli_factory {
     struct cqli_function function; /* supplies name, flags, run and op */
     const char *shape;             /* the parameter list, for error messages */
     uint32_t arg_min, arg_max;
-    /* Infers the argument and result types. On entry, `types` holds the known argument types and
+    /* Infers the argument and result types. `to` is the receiver, that is, the column or parameter
+     * that takes the result, and may be NULL. On entry, `types` holds the known argument types and
      * NULL for the others. On success it must hold the required type of every argument. Returns
      * INVALID with a message if the call is invalid. */
     int (*infer)(struct cqli_scope *scope, const struct cqli_factory *factory,
@@ -40,9 +42,9 @@ extern const struct cqli_factories cqli_factories_basic, cqli_factories_collecti
 
 /* Numeric conversions (number.c). */
 
-/* Convert a fixed-size number, which must not be missing, exactly if possible and otherwise as Java
- * does. cqli_number_i64() saturates floating-point values, and also accepts a varint, of which it
- * returns the low 64 bits. */
+/* These convert a fixed-size number, which must not be null or empty. The conversion is exact if
+ * possible, and otherwise follows Java. cqli_number_i64() saturates floating-point values, and also
+ * accepts a varint, of which it returns the low 64 bits. */
 int64_t cqli_number_i64(const struct base_type *type, struct base_slice value);
 double cqli_number_double(const struct base_type *type, struct base_slice value);
 float cqli_number_float(const struct base_type *type, struct base_slice value);
@@ -63,6 +65,7 @@ int64_t cqli_number_saturate(double v, int64_t min, int64_t max);
 
 /* Casts and operators (cast.c, operator.c). */
 
+/* Prepares CAST(x AS type). */
 BASE_MUST int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
                                 const struct cqli_expr **out);
 /* Prepares a binary operation or a negation. `to` may be NULL. */

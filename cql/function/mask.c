@@ -25,6 +25,8 @@ static int run_replace(const struct cqli_expr *call, const struct cql_value *arg
 
 /* mask_default. */
 
+/* Appends the fixed value that mask_default returns for `type`. Tuples, UDTs and vectors are masked
+ * element by element. */
 static int put_default(const struct base_type *type, struct base_buf *out)
 {
     static const uint8_t zeros[16];
@@ -84,6 +86,9 @@ static int64_t int_or_zero(const struct cql_value *value)
                : 0;
 }
 
+/* Implements mask_inner and mask_outer. The second and third arguments count the characters at the
+ * start and end of the text. mask_inner replaces the characters between those with the padding, and
+ * mask_outer replaces those at the ends. */
 static int run_partial(const struct cqli_expr *call, const struct cql_value *args,
                        struct cqli_eval *eval, struct cql_value *out)
 {

@@ -68,6 +68,7 @@ static const char *name_of(int op)
                        : "_modulo";
 }
 
+/* Reports that the binary operation `call` failed for the reason `why`. Returns FUNCTION. */
 static int fail(const struct cqli_expr *call, struct cqli_eval *eval, const char *why)
 {
     char a[CQLI_TYPE_TEXT], b[CQLI_TYPE_TEXT];
@@ -213,6 +214,7 @@ static int run_number(const struct cqli_expr *call, const struct cql_value *args
     return cqli_eval_take(eval, &buf, rc, out);
 }
 
+/* Adds a duration to a timestamp or date, or subtracts it. */
 static int run_temporal(const struct cqli_expr *call, const struct cql_value *args,
                         struct cqli_eval *eval, struct cql_value *out)
 {
@@ -303,6 +305,8 @@ static const struct cqli_function on_temporals[] = {OPERATION("_add", run_tempor
 static const struct cqli_function on_strings[] = {OPERATION("_add", run_concat, '+')};
 static const struct cqli_function negation = {"_negate", 0, run_negate, BASE_TYPE_INT, 1, {0}, '-'};
 
+/* Returns the implementation of the binary operator `op` for the left operand type `a` and the type
+ * `result`. The operation must exist. */
 static const struct cqli_function *function_of(char op, const struct base_type *a,
                                                const struct base_type *result)
 {
@@ -324,6 +328,8 @@ static int operand_type(struct cqli_scope *scope, const struct cql_term *term,
     return *out ? BASE_OK : cqli_term_type(scope, term, out);
 }
 
+/* Reports that the operand types are unsupported or, if `ambiguous` is set, cannot be inferred.
+ * Returns INVALID. */
 static int refuse_operation(struct cqli_scope *scope, const struct cql_term *term, bool ambiguous)
 {
     char a[CQLI_TERM_TEXT], b[CQLI_TERM_TEXT];

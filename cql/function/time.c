@@ -52,6 +52,8 @@ bool cqli_time_date(int64_t ms, uint8_t out[4])
     return day >= 0 && day <= UINT32_MAX;
 }
 
+/* Serializes `ms` as a value of type `kind`. A date stores the day that contains `ms`. Other types
+ * store the number as it is, so for the type time the caller passes nanoseconds. */
 static int put_ms(enum base_type_kind kind, int64_t ms, struct cqli_eval *eval,
                   struct cql_value *out)
 {
@@ -79,6 +81,7 @@ static int run_now(const struct cqli_expr *call, const struct cql_value *args,
     return cqli_eval_copy(eval, id, 16, out);
 }
 
+/* Implements current_timestamp, current_date and current_time. */
 static int run_current(const struct cqli_expr *call, const struct cql_value *args,
                        struct cqli_eval *eval, struct cql_value *out)
 {

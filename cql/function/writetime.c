@@ -124,6 +124,7 @@ static int selection_exists(const struct cqli_expr *selection, struct cqli_eval 
     return rc;
 }
 
+/* Evaluates writetime, maxwritetime or ttl of the selected column or part in eval->row. */
 static int run(const struct cqli_expr *call, const struct cql_value *args, struct cqli_eval *eval,
                struct cql_value *out)
 {

@@ -173,6 +173,7 @@ static double scaled(size_t size, const char **unit)
     return value;
 }
 
+/* Adds the client warning that a batch of `size` bytes exceeds `threshold`. */
 static void warn_size(struct cqli_run *run, struct base_slice tables, size_t size, size_t threshold)
 {
     const char *units[3];

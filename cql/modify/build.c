@@ -19,6 +19,8 @@ static int fail(const struct cqli_update *u, const char *text)
 
 /* USING TIMESTAMP and USING TTL. */
 
+/* Checks a USING TIMESTAMP value against its valid range and the timestamp guardrails, which may
+ * add a client warning. */
 static int check_timestamp(struct cqli_update *u)
 {
     const struct cql_limits *limits = u->run->exec->ports->limits;
@@ -36,6 +38,8 @@ static int check_timestamp(struct cqli_update *u)
     return BASE_OK;
 }
 
+/* Sets u->ts from USING TIMESTAMP, or to `otherwise` if that is absent or unset. A lightweight
+ * transaction (LWT) always uses `otherwise`. */
 static int eval_timestamp(struct cqli_update *u, int64_t otherwise)
 {
     struct cql_value value;
@@ -113,6 +117,8 @@ static int eval_keys(struct cqli_update *u, struct cql_value *keys, size_t count
     return rc;
 }
 
+/* Encodes the partition key values in `keys` as a pkey, that is, the token followed by the key in
+ * comparable form. */
 static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struct base_slice *out)
 {
     size_t n = u->m->table->partition_key_count, len = 0;
@@ -158,6 +164,8 @@ static int build_originals(struct cqli_update *u, const struct base_slice *value
     return BASE_OK;
 }
 
+/* Encodes clustering values as an order-preserving key (ckey). Sets *originals only if the key does
+ * not preserve their bytes. */
 static int build_ckey(struct cqli_update *u, const struct base_slice *values,
                       struct base_slice *out, struct base_slice *originals)
 {
@@ -218,6 +226,7 @@ static int eval_insert_target(struct cqli_update *u)
 
 /* The target of UPDATE and DELETE. */
 
+/* Returns true if the range names one row by its full clustering key. */
 static bool is_row(const struct base_range *range)
 {
     return range->lo.len && range->lo.data[range->lo.len - 1] == BASE_KEY_AT;
@@ -265,6 +274,8 @@ static int check_in(const struct cqli_update *u)
     return BASE_OK;
 }
 
+/* Evaluates the WHERE clause into u->target. UPDATE and conditional DELETE must name single
+ * rows. */
 static int eval_where_target(struct cqli_update *u)
 {
     const struct cqli_modify *m = u->m;
@@ -312,6 +323,8 @@ static int eval_operands(struct cqli_update *u)
     return BASE_OK;
 }
 
+/* Sets u->target. In a transaction, the first pass saves the keys and later passes reuse them.
+ * INSERT JSON is always evaluated again, because its document also supplies the values. */
 static int eval_target(struct cqli_update *u)
 {
     struct cqli_place *known = u->run->places ? &u->run->places[u->run->next] : NULL;
@@ -433,6 +446,8 @@ static int row_deletion(struct cqli_update *u, struct base_slice *out)
     return BASE_OK;
 }
 
+/* Adds a row tombstone for each single row of the target, and a range tombstone for each other
+ * slice. */
 static int delete_slices(struct cqli_update *u, struct cqli_mutations *all,
                          struct cqli_partition *to)
 {
@@ -466,6 +481,7 @@ static int build_deletion(struct cqli_update *u, struct cqli_mutations *all,
     return BASE_OK;
 }
 
+/* Adds the statement's changes to partition number `partition` of the target. */
 static int build_partition(struct cqli_update *u, struct cqli_mutations *all, size_t partition)
 {
     const struct cqli_modify *m = u->m;

@@ -18,6 +18,8 @@
 #include "cql/expr/row.h"
 #include "cql/modify/modify_private.h"
 
+/* Collects the cells that the operations write to one multi-cell column. `deletion` is the
+ * tombstone of the whole column, if any. */
 struct gather {
     struct cqli_update *u;
     const struct base_column *column;
@@ -28,7 +30,7 @@ struct gather {
      * applied, in ascending path order. */
     struct base_cell *existing;
     size_t existing_count, existing_cap, seen;
-    bool is_loaded;
+    bool is_loaded; /* the stored elements have been added to `existing` */
 };
 
 static int no_memory(struct cqli_update *u)
@@ -105,6 +107,8 @@ static int add_field(struct gather *g, uint16_t field, bool dead, struct base_sl
 
 /* Whole collections and UDTs. */
 
+/* Appends a cell with a new path for each list element in `it`. The paths sort after the existing
+ * elements, or before them if `before_all` is set. */
 static int add_list(struct gather *g, struct base_elements *it, bool before_all)
 {
     const struct base_type *list = g->column->type;
@@ -167,6 +171,7 @@ static int add_all(struct gather *g, const struct base_type *type, struct base_s
     return BASE_OK;
 }
 
+/* Handles c = v, which deletes the old contents of the column and adds the new elements. */
 static int set_whole(struct gather *g, const struct cqli_operation *op,
                      const struct cql_value *value)
 {
@@ -199,6 +204,8 @@ static int set_element(struct gather *g, const struct cqli_operands *operands)
 
 /* List operations that read the stored elements. */
 
+/* Orders cells by path. Among cells with the same path, the one that wins reconciliation comes
+ * first. */
 static int by_path(const void *a, const void *b)
 {
     const struct base_cell *x = a, *y = b;
@@ -228,6 +235,8 @@ static int apply_new_cells(struct gather *g)
     return BASE_OK;
 }
 
+/* Brings g->existing up to date. The live cells of the stored row `encoded` are loaded once, unless
+ * an earlier operation has deleted the column. */
 static int load_existing(struct gather *g, struct base_slice encoded)
 {
     struct base_row row;
@@ -282,6 +291,7 @@ static int by_bytes(const void *a, const void *b)
     return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
 }
 
+/* Handles list = list - v by deleting every element whose bytes equal an element of `value`. */
 static int remove_values(struct gather *g, const struct cqli_operation *op, struct base_slice value)
 {
     struct base_elements it;
@@ -360,6 +370,7 @@ static int gather_operation(struct gather *g, const struct cqli_operation *op,
     return BASE_OK;
 }
 
+/* Writes the column's tombstone, if any, and the winning cell of each path to `row`. */
 static int put_gathered(struct gather *g, struct base_row_builder *row, bool sorted)
 {
     int rc = BASE_OK;
@@ -410,6 +421,7 @@ static int add_up(struct cqli_update *u, const struct cqli_operation *op,
     return rc;
 }
 
+/* Writes the value or tombstone of a single-cell column. */
 static int put_simple(struct cqli_update *u, struct base_row_builder *row,
                       const struct cqli_operation *op, const struct cql_value *value)
 {

@@ -47,6 +47,7 @@ static int refuse(struct cqli_prepare *p, const char *text, struct base_slice co
     return base_err_set(p->err, BASE_E_INVALID, "%s %.*s", text, BASE_SLICE_ARG(column));
 }
 
+/* Formats the name of a bind marker for part of a column, such as "key(c)". */
 static int prepare_name(struct cqli_prepare *p, const char *part, struct base_slice column,
                         struct base_slice *out)
 {
@@ -96,6 +97,8 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
     return BASE_OK;
 }
 
+/* Checks that the operator applies to c->type and sets c->op. For CONTAINS and CONTAINS KEY,
+ * changes c->type to the type of the element or key. */
 static int check_operator(struct cqli_prepare *p, const struct cql_relation *parsed,
                           struct cqli_condition *c)
 {
@@ -232,6 +235,8 @@ static bool is_skipped_operand(const struct cqli_condition *c, const struct cql_
             c->op == BASE_CONDITION_CONTAINS_KEY);
 }
 
+/* Rejects UNSET, and null with an operator other than =, != and IN. The latter sets *undecided,
+ * which means that the error is reported only if all earlier conditions hold. */
 static int check_operand(const struct cqli_condition *c, const struct cql_value *value,
                          struct base_err *err, bool *undecided)
 {
@@ -365,6 +370,8 @@ static bool holds_for_null(const struct cqli_condition *c,
                : among && (c->op == BASE_CONDITION_EQ || c->op == BASE_CONDITION_IN);
 }
 
+/* Evaluates the operands of one condition and appends its encoding for the row `ckey`. Sets
+ * *undecided if the returned error must be deferred. */
 static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
                          struct base_slice ckey, struct base_buf *out, bool *undecided)
 {

@@ -130,6 +130,7 @@ static int prepare_unnamed_value(struct cqli_prepare *p, const struct cql_term *
     return rc;
 }
 
+/* Prepares one column and value of INSERT, either as a key value or as an operation. */
 static int insert_value(struct cqli_prepare *p, struct cqli_modify *m, struct base_slice name,
                         const struct cql_term *term)
 {
@@ -202,6 +203,8 @@ static int insert_json(struct cqli_prepare *p, struct cqli_modify *m)
     return BASE_OK;
 }
 
+/* Checks that INSERT supplies the whole primary key, and sets m->has_row. The clustering columns
+ * may be omitted if only static columns are written. */
 static int insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
 {
     size_t partition = p->table->partition_key_count, clustering = p->table->clustering_count,
@@ -223,6 +226,8 @@ static int insert_keys(struct cqli_prepare *p, struct cqli_modify *m)
     return BASE_OK;
 }
 
+/* Records which bind markers supply the partition key, for token-aware routing. Records nothing
+ * unless every component is a marker. */
 static int insert_pk_binds(struct cqli_prepare *p, const struct cqli_modify *m,
                            struct cql_prepared *out)
 {
@@ -271,6 +276,8 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
 
 /* UPDATE and DELETE. */
 
+/* Checks that WHERE restricts clustering columns exactly when the statement needs a row, and sets
+ * m->has_row. */
 static int check_clustering(struct cqli_prepare *p, struct cqli_modify *m)
 {
     bool update = m->kind == CQL_UPDATE, statics = is_static_only(m),

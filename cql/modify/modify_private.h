@@ -50,9 +50,11 @@ enum cqli_operation_kind {
     CQLI_DELETE_INDEX,   /* DELETE list[i]; reads before writing */
     CQLI_DELETE_FIELD,   /* DELETE udt.f */
 };
+/* One prepared change to one column: an assignment of UPDATE, a value of INSERT or an entry in the
+ * column list of DELETE. */
 struct cqli_operation {
     enum cqli_operation_kind kind;
-    uint16_t field;
+    uint16_t field; /* index of the UDT field, for CQLI_SET_FIELD and CQLI_DELETE_FIELD */
     const struct base_column *column;
     const struct base_type *value_type;      /* type of `value` */
     const struct cqli_expr *element, *value; /* NULL if absent; INSERT JSON has neither */
@@ -73,13 +75,14 @@ static inline bool cqli_operation_counts(enum cqli_operation_kind kind)
 }
 
 enum cqli_if { CQLI_IF_NONE, CQLI_IF_NOT_EXISTS, CQLI_IF_EXISTS, CQLI_IF_COLUMNS };
+/* One prepared IF condition on a column. */
 struct cqli_condition {
     const struct base_column *column;
     enum base_condition_op op;
-    enum base_condition_element element;
-    const struct cqli_expr *key;  /* map key or list index, or NULL */
-    uint16_t field;               /* UDT field, if `element` is PATH and `key` is NULL */
-    const struct base_type *type; /* type of an operand */
+    enum base_condition_element element; /* whether the whole column or a part of it is compared */
+    const struct cqli_expr *key;         /* map key or list index, or NULL */
+    uint16_t field;                      /* UDT field, if `element` is PATH and `key` is NULL */
+    const struct base_type *type;        /* type of an operand */
     /* A comparison has one operand and IN (...) has any number. IN ? has one operand of list type
      * and sets `is_list`. */
     const struct cqli_expr **operands;
@@ -87,6 +90,7 @@ struct cqli_condition {
     bool is_list;
 };
 
+/* A prepared INSERT, UPDATE, DELETE or BATCH. */
 struct cqli_modify {
     enum cql_statement_kind kind;
     const struct base_table *table; /* NULL for a BATCH */
@@ -95,16 +99,16 @@ struct cqli_modify {
      * in the statement text. */
     struct cqli_operation *operations;
     size_t operation_count, static_count;
-    bool reads;
-    /* Set for UPDATE and DELETE of columns if equal clustering values can have different bytes. The
-     * row then stores the original bytes. */
+    bool reads; /* an operation needs the stored row (read before write) */
+    /* Set for UPDATE and DELETE of columns if equal clustering values can have different bytes,
+     * such as the decimals 1.0 and 1.00. The row then stores the bytes that the client supplied. */
     bool inexact;
     bool has_row;                  /* false if INSERT or UPDATE addresses only the static row */
     const struct cqli_expr **keys; /* INSERT only; indexed by position in the primary key */
-    const struct cqli_expr *json;
-    bool json_unset;                       /* DEFAULT UNSET */
-    const struct cqli_restrictions *where; /* UPDATE and DELETE only */
-    const struct cqli_expr *timestamp, *ttl;
+    const struct cqli_expr *json;  /* the document of INSERT JSON, or NULL */
+    bool json_unset;               /* DEFAULT UNSET */
+    const struct cqli_restrictions *where;   /* UPDATE and DELETE only */
+    const struct cqli_expr *timestamp, *ttl; /* from USING; each is NULL if absent */
     enum cqli_if if_kind;
     struct cqli_condition *conditions; /* for CQLI_IF_COLUMNS; regular columns first */
     size_t condition_count;
@@ -135,6 +139,7 @@ struct cqli_range_part {
     struct base_range_deletion range;
     struct cqli_range_part *next;
 };
+/* The changes collected for one partition of one table. */
 struct cqli_partition {
     const struct base_table *table;
     struct base_slice pkey;
@@ -146,10 +151,11 @@ struct cqli_partition {
     struct cqli_partition *next;
     struct base_hash_entry by_pkey;
 };
+/* The mutation collector, which holds the changes of one execution. */
 struct cqli_mutations {
     struct base_arena *arena;
-    struct cqli_partition *first, *last;
-    struct base_hash_table partitions; /* by partition key; its arena must be `arena` */
+    struct cqli_partition *first, *last; /* the partitions in the order in which they were added */
+    struct base_hash_table partitions;   /* by partition key; its arena must be `arena` */
     /* Emit a mutation even for an unchanged partition, because a condition may refer to it. */
     bool keep_empty;
     struct base_err *err;
@@ -187,16 +193,19 @@ struct cqli_operands { /* the evaluated operands of one operation */
 /* The encoded conditions of one statement on one row. */
 struct cqli_evaluated {
     struct base_slice ckey; /* empty for the static row */
-    size_t item;
+    size_t item;            /* index of the statement in cqli_run.items */
     enum cqli_if kind;
     struct base_slice conditions; /* encoded, without the leading count */
-    size_t count;
+    size_t count;                 /* number of encoded conditions */
     /* Set if the last condition cannot be evaluated, such as `v < null`. This error is returned
      * only if all earlier conditions hold. */
     const struct base_err *undecided;
 };
 
-struct cqli_update { /* execution state of one statement */
+/* Execution state of one statement. `ts` is its write timestamp in microseconds, `expires_s` is
+ * when its cells expire if it has a TTL, and `target` holds the partitions and rows that it
+ * addresses. */
+struct cqli_update {
     const struct cqli_modify *m;
     struct cqli_eval eval;
     int64_t ts, now_s, expires_s;
@@ -205,8 +214,8 @@ struct cqli_update { /* execution state of one statement */
     int32_t ttl;
     struct cqli_operands *operands; /* one per operation */
     struct cqli_target target;
-    /* Original clustering values of each row whose key does not preserve their bytes. May be
-     * NULL. */
+    /* For each target row whose key holds only a normalized form of its clustering values, the
+     * encoded values as the client supplied them. May be NULL. */
     struct base_slice *originals;
     /* Rows read before the write, in ascending order of partition and ckey. Rows are built in the
      * same order and consume this list from the front. */
@@ -255,11 +264,14 @@ struct base_uuid cqli_next_list_path(struct cqli_run *run, bool before_all);
 struct cqli_run {
     struct cql_exec *exec;
     const struct cqli_item *items;
-    size_t item_count, next;
-    bool is_batch, conditional, counts; /* counts: all statements are on counter tables */
-    bool is_first_pass;                 /* first pass of a transaction (cqli_modify_first_pass) */
-    struct cqli_place *places;          /* one per item; NULL outside a transaction */
+    size_t item_count, next; /* the number of items, and the index of the current one */
+    /* `conditional`: a statement has an IF clause. `counts`: all statements are on counter
+     * tables. */
+    bool is_batch, conditional, counts;
+    bool is_first_pass;        /* first pass of a transaction (cqli_modify_first_pass) */
+    struct cqli_place *places; /* one per item; NULL outside a transaction */
     enum cql_batch_kind kind;
+    /* the default write timestamp in microseconds, and the time of the execution */
     int64_t ts, now_us, now_s;
     int64_t before_ts;         /* LWT only: timestamp of deletions that must precede its writes */
     struct cqli_update update; /* state of the current item */
@@ -271,12 +283,15 @@ struct cqli_run {
     /* Read before write. */
     struct base_read cmd;
     uint32_t *columns; /* storage for cmd.columns */
-    /* The current read: twice the partition's index in update.target for its static row, plus 1 for
-     * its regular rows. */
+    /* Position of the current read. It is 2 * i for the static row of partition i of update.target,
+     * and 2 * i + 1 for its regular rows. */
     size_t reading;
     struct cql_read *read;
+    /* What the execution is doing: evaluating statements, reading before the write, waiting for the
+     * write, or reading a row for the result of a failed LWT. */
     enum { CQLI_RUN_ITEMS, CQLI_RUN_READING, CQLI_RUN_WRITING, CQLI_RUN_SHOWING } stage;
-    /* State of cqli_next_list_path(). */
+    /* State of cqli_next_list_path(): the timestamp in use, the number of its 100 ns ticks that are
+     * still unused, and the random low half of the time UUIDs. */
     int64_t place_us;
     unsigned place_left;
     uint8_t place_node[8];

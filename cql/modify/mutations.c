@@ -21,7 +21,8 @@ int cqli_mutations_partition(struct cqli_mutations *all, const struct base_table
                              struct base_slice pkey, struct cqli_partition **out)
 {
     BASE_ASSERT(pkey.len >= 8);
-    const uint64_t hash = base_get_le64(pkey.data); /* the token */
+    /* The key starts with its token, which is already a hash, so the byte order does not matter. */
+    const uint64_t hash = base_get_le64(pkey.data);
     BASE_HASH_FOREACH_MATCH (struct cqli_partition, p, &all->partitions, hash, by_pkey) {
         if (p->table == table && base_slice_equal(p->pkey, pkey)) {
             *out = p;
@@ -129,6 +130,7 @@ static int by_ckey(const void *a, const void *b)
                               ((const struct base_mutation_row_part *)b)->ckey);
 }
 
+/* Sorts `rows` by clustering key, merges rows that have the same key, and updates *count. */
 static int sort_rows(struct cqli_mutations *all, struct base_mutation_row_part *rows, size_t *count)
 {
     size_t kept = 0;

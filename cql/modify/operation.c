@@ -18,6 +18,8 @@ static int part_name(struct cqli_prepare *p, const char *part, const struct base
     return BASE_OK;
 }
 
+/* Prepares the map key, set element or list index in c[term]. `part` is the prefix of its bind
+ * marker's name. */
 static int prepare_part(struct cqli_prepare *p, const char *part, const struct base_column *column,
                         const struct cql_term *term, const struct base_type *type,
                         const struct cqli_expr **out)
@@ -56,6 +58,8 @@ static int find_field(struct cqli_prepare *p, const struct base_column *column,
 
 /* UPDATE … SET. */
 
+/* Reports that the assignment is invalid for a column described by `kind`, such as "frozen UDT".
+ * Returns INVALID. */
 static int refuse_set(struct cqli_prepare *p, const struct cql_assignment *parsed, const char *kind)
 {
     struct base_slice value = parsed->value->source;
@@ -179,6 +183,8 @@ static int set_sum(struct cqli_prepare *p, const struct cql_assignment *parsed, 
     return prepare_value(p, other, op->column->name, type, op);
 }
 
+/* Prepares an assignment to a whole column: c = v, or an addition or subtraction that refers to
+ * c. */
 static int set_column(struct cqli_prepare *p, const struct cql_assignment *parsed,
                       struct cqli_operation *op)
 {

@@ -17,6 +17,7 @@
 #include "base/type/key.h"
 #include "cql/modify/modify_private.h"
 
+/* State for building the result. `columns` lists the `count` columns that follow [applied]. */
 struct shown {
     struct cqli_run *run;
     const struct base_table *table;
@@ -85,6 +86,8 @@ static bool is_read(const struct shown *s, const struct base_column *column)
     return false;
 }
 
+/* Sets the result's column metadata to [applied] followed by the first `shown_count` selected
+ * columns. */
 static int name_columns(struct shown *s, size_t shown_count)
 {
     struct cql_result *result = &s->run->exec->result;
@@ -119,7 +122,9 @@ static int split_key(struct shown *s)
     return rc == BASE_OK ? base_pk_split(base_buf_view(&pk), s->key, n, err) : rc;
 }
 
-/* Decodes the clustering values of a row into `values`, indexed by position. */
+/* Decodes the clustering values of a row into `values`, indexed by position. If the key holds only
+ * their normalized form (1 for the decimal 1.00), the row stores the bytes as written, and those
+ * are used. */
 static int split_ckey(struct shown *s, struct base_slice ckey, struct base_slice row,
                       struct base_slice *values)
 {
@@ -135,6 +140,7 @@ static int split_ckey(struct shown *s, struct base_slice ckey, struct base_slice
     return BASE_OK;
 }
 
+/* Appends one value to the result in the native protocol's [bytes] format. */
 static int put_bytes(struct shown *s, bool is_null, struct base_slice value)
 {
     struct base_buf *out = &s->run->exec->result.rows;
@@ -205,7 +211,8 @@ static bool has_statics(const struct shown *s)
     return false;
 }
 
-/* Appends a result row for each existing row in `current`, and sets *any if there was one. */
+/* Appends a result row for each existing row in `current`, the encoded rows that the failed write
+ * returned. Saves the static row in s->static_row. Sets *any if a row was appended. */
 static int put_current(struct shown *s, struct base_slice current, bool *any)
 {
     struct base_reader in = base_reader(current);
@@ -289,6 +296,8 @@ static void first_row_ready(struct cql_read *read)
         cqli_exec_finish(run->exec);
 }
 
+/* Starts reading the partition's first row at consistency ONE. A failed LWT returns that row when
+ * its conditions name only the static row. */
 static enum cql_progress read_first_row(struct cqli_run *run)
 {
     const struct cqli_partition *partition = run->mutations.first;

@@ -65,6 +65,8 @@ static size_t columns_read(struct cqli_run *run, size_t from, size_t to)
     return n;
 }
 
+/* Checks that the consistency level allows reads, and allocates the state that all reads of the
+ * execution share. */
 static int prepare_read(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
@@ -110,6 +112,7 @@ static bool next_read(struct cqli_run *run)
     return false;
 }
 
+/* Copies the row that was just read to the end of the statement's list of stored rows. */
 static int keep_row(struct cqli_run *run)
 {
     const struct base_live_row *row = &run->read->row;
@@ -172,6 +175,8 @@ static int gather_conditions(struct cqli_run *run)
     return BASE_OK;
 }
 
+/* Adds the current statement's conditions and changes to the execution. The first pass of a
+ * transaction adds only the footprint, that is, the keys that may be written. */
 static int gather_item(struct cqli_run *run)
 {
     if (run->is_first_pass)
@@ -194,6 +199,8 @@ static int gather_item(struct cqli_run *run)
     return BASE_OK;
 }
 
+/* Evaluates the remaining statements in order. Returns CQL_PENDING while a read is in flight, and
+ * otherwise CQL_DONE with the status in *rc. */
 static enum cql_progress run_items(struct cqli_run *run, int *rc)
 {
     *rc = BASE_OK;
@@ -225,6 +232,8 @@ static enum cql_progress run_items(struct cqli_run *run, int *rc)
 
 /* Writing. */
 
+/* Turns the outcome of the write into the execution's status and result. A failed LWT may need
+ * another read, in which case this returns CQL_PENDING. */
 static enum cql_progress finish_write(struct cqli_run *run)
 {
     struct cql_exec *exec = run->exec;
@@ -250,6 +259,8 @@ static void write_ready(struct cql_write *write)
         cqli_exec_finish(run->exec);
 }
 
+/* Encodes the conditions of all statements into *out. If one could not be evaluated, its error
+ * becomes run->deferred_err, and the later conditions only fetch their rows. */
 static int put_conditions(struct cqli_run *run, struct base_slice *out)
 {
     struct base_buf all, list;

@@ -115,6 +115,7 @@ struct base_slice cqli_type_text(struct cqli_parse *p, const uint8_t *start, con
     return base_slice(out, n);
 }
 
+/* Checks that the text is within the length limit and is valid UTF-8. */
 static int check_text(struct cqli_parse *p)
 {
     if (p->text.len > CQL_TEXT_LEN_MAX)
@@ -196,6 +197,8 @@ static void format_expected_tokens(const struct cqli_parse *p, enum cqli_entry e
     cqli_grammar_free(grammar);
 }
 
+/* Builds the syntax error for p->token. The token is redacted if the text up to it may contain a
+ * secret. */
 static void report_unexpected_token(struct cqli_parse *p, enum cqli_entry entry)
 {
     char expected[320];

@@ -30,9 +30,9 @@ struct cqli_token cqli_lex(struct cqli_lexer *lexer);
  * tokens (cql/parse/feed.c). */
 struct cqli_feed {
     struct cqli_lexer lexer;
-    int before, before_that; /* the kinds of the last two tokens */
+    int before, before_that; /* the kinds of the previous token and of the one before it */
     bool has_pending;
-    struct cqli_token pending;
+    struct cqli_token pending; /* a number whose sign was split off; the next call returns it */
 };
 /* Returns the next token after disambiguation. */
 struct cqli_token cqli_feed_next(struct cqli_feed *feed);
@@ -60,10 +60,10 @@ struct cqli_parse {
     struct base_slice text;
     struct cql_statement *statement; /* the statement being built; in a BATCH, the current child */
     struct cql_statement *whole;     /* the top-level statement */
-    uint32_t bind_count;
-    bool unexpected;         /* the grammar rejected the current token */
-    struct cqli_token token; /* the token last passed to the grammar, for error positions */
-    int rc;                  /* the first error, at which parsing stops */
+    uint32_t bind_count;             /* number of bind markers so far */
+    bool unexpected;                 /* the grammar rejected the current token */
+    struct cqli_token token;         /* the token last passed to the grammar, for error positions */
+    int rc;                          /* the first error, at which parsing stops */
     struct base_err *err;
 };
 /* Parses p->text into p->statement. The caller sets p->arena, p->text and p->err, and points
@@ -109,7 +109,8 @@ void cqli_check_assignments(struct cqli_parse *p, const struct cql_assignment *f
 struct cql_term *cqli_special_float(struct cqli_parse *p, const char *name,
                                     struct cqli_token token);
 void *cqli_zalloc(struct cqli_parse *p, size_t size);
-/* A list of terms under construction, passed by value. */
+/* A list of terms under construction, passed by value. `depth` is the greatest nesting depth among
+ * them. */
 struct cqli_terms {
     struct cql_term *head, *tail;
     uint32_t count, depth;
@@ -123,6 +124,7 @@ struct cql_term *cqli_compose(struct cqli_parse *p, enum cql_term_kind kind,
 struct cql_term *cqli_binary(struct cqli_parse *p, char op, struct cql_term *left,
                              struct cql_term *right);
 struct cql_term *cqli_column(struct cqli_parse *p, struct cqli_token name);
+/* Creates the term of.name, which selects a UDT field. */
 struct cql_term *cqli_field(struct cqli_parse *p, struct cql_term *of, struct cqli_token name);
 /* Creates the term of[at], or a slice of `of` if `slice` is set, in which case `at` holds two
  * bounds. */
@@ -140,6 +142,7 @@ struct cql_term *cqli_bind(struct cqli_parse *p, const uint8_t *start, struct ba
                            const uint8_t *end);
 /* Creates the term "(type) term". `hint` is the HINT token, including its parentheses. */
 struct cql_term *cqli_hint(struct cqli_parse *p, struct cqli_token hint, struct cql_term *term);
+/* Creates a relation of a WHERE or IF clause. `left` is the form of its left-hand side. */
 struct cql_relation *cqli_relation(struct cqli_parse *p, enum cql_relation_left left,
                                    struct cql_name_item *columns, enum cql_operator op,
                                    const struct cql_term *value);

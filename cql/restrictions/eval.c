@@ -20,6 +20,7 @@ int cqli_target_no_memory(struct cqli_eval *eval)
 
 /* Values. */
 
+/* Stores the bytes of `value` in *out. Fails with INVALID if it is null or unset. */
 static int key_value(const struct base_column *column, struct cqli_eval *eval,
                      const struct cql_value *value, struct base_slice *out)
 {
@@ -217,6 +218,7 @@ static int token_value(const struct cqli_operand *operand, struct cqli_eval *eva
     return BASE_OK;
 }
 
+/* The evaluated restriction on token(). `any` is false if there is none. */
 struct token_bounds {
     bool any, has_lo, has_hi, lo_inclusive, hi_inclusive;
     int64_t lo, hi;
@@ -296,6 +298,7 @@ static int compare_ranked(const void *a, const void *b, void *type)
     return order ? order : x->place < y->place ? -1 : x->place > y->place;
 }
 
+/* Fills `out` with `value` and its sort prefix. */
 static int rank(const struct base_type *type, struct base_slice value, struct base_buf *scratch,
                 struct ranked *out)
 {
@@ -309,6 +312,7 @@ static int rank(const struct base_type *type, struct base_slice value, struct ba
     return rc;
 }
 
+/* Sorts the values of a single-column IN and removes duplicates. */
 static int sort_alternatives(const struct base_type *type, struct cqli_eval *eval,
                              struct cqli_alternatives *a)
 {
@@ -336,6 +340,8 @@ static int sort_alternatives(const struct base_type *type, struct cqli_eval *eva
     return BASE_OK;
 }
 
+/* Sets out->pkeys to the Cartesian product of the partition key columns' values, omitting keys
+ * outside the token bounds. */
 static int eval_partitions(const struct cqli_restrictions *r, const struct token_bounds *tokens,
                            struct cqli_eval *eval, struct cqli_target *out)
 {
@@ -410,6 +416,7 @@ static int put_in_values(const struct cqli_restrictions *r, const struct cqli_re
     return rc;
 }
 
+/* Encodes the values of an IN as the operand of the filter `out`. */
 static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                          struct cqli_eval *eval, struct base_filter *out)
 {
@@ -455,6 +462,7 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     return rc;
 }
 
+/* Appends the filters that implement restriction `c` to out->filters. */
 static int put_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                        struct cqli_eval *eval, struct cqli_target *out)
 {
@@ -499,6 +507,8 @@ static size_t max_filter_count(const struct cqli_restriction *c)
     return n + 2 + c->count;
 }
 
+/* Builds filters for the restrictions that select neither partitions nor slices, and for clustering
+ * restrictions that the query's index supports. */
 static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eval,
                         struct cqli_target *out)
 {

@@ -25,6 +25,7 @@ const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restri
     return base_buf_put_u8(&text, 0) == BASE_OK ? (const char *)text.data : "";
 }
 
+/* Adds the single bound of the new slice restriction `more` to `old`. */
 static int merge_slices(struct cqli_prepare *p, struct cqli_restriction *old,
                         const struct cqli_restriction *more)
 {
@@ -87,6 +88,7 @@ int cqli_restriction_merge(struct cqli_prepare *p, struct cqli_restriction *old,
     return merge_slices(p, old, more);
 }
 
+/* Returns true if `index` can evaluate the relation's operator. */
 static bool index_serves(const struct base_index *index, const struct cql_relation *relation,
                          const struct cqli_restriction *r)
 {

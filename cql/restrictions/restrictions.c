@@ -56,6 +56,8 @@ static int make_type(struct cqli_prepare *p, enum base_type_kind kind,
     return BASE_OK;
 }
 
+/* Sets *out to the type of column `first` or, if `multi` is set, to the tuple of the types of
+ * `count` columns. */
 static int column_type(struct cqli_prepare *p, uint32_t first, uint32_t count, bool multi,
                        const struct base_type **out)
 {
@@ -100,6 +102,8 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     return BASE_OK;
 }
 
+/* Prepares the right-hand side of IN, which is a list of operands or one bind marker for the whole
+ * list. */
 static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
                       const struct cql_term *term)
 {
@@ -209,6 +213,7 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
     return BASE_OK;
 }
 
+/* Prepares a CONTAINS, CONTAINS KEY or map[key] = value relation. */
 static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *relation,
                             struct cqli_restriction *r)
 {
@@ -356,6 +361,7 @@ static int check_token_columns(struct cqli_prepare *p, const struct cql_relation
                         cqli_common_columns(p, &key, &key));
 }
 
+/* Prepares a relation on token() and merges it into r->token. */
 static int token_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
                           const struct cql_relation *relation)
 {
@@ -453,6 +459,7 @@ static int add_relation(struct cqli_prepare *p, struct cqli_restrictions *r,
     return cqli_restriction_put(p, r, more);
 }
 
+/* Builds and validates the restrictions for `where`, starting from a copy of `begun`. */
 static int prepare_relations(struct cqli_prepare *p, const struct cql_relation *where,
                              const struct cqli_restrictions *begun,
                              const struct cqli_restrictions **out)

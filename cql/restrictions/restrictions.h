@@ -24,16 +24,16 @@ enum cqli_restrict_for { CQLI_FOR_SELECT, CQLI_FOR_UPDATE, CQLI_FOR_DELETE };
 BASE_MUST int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql_relation *where,
                                         enum cqli_restrict_for use, bool allow_filtering,
                                         const struct cqli_restrictions **out);
-/* An evaluated WHERE clause, allocated in the arena: the partitions as encoded pkeys
- * (base/type/key.h) and the slices that apply to all of them. For UPDATE and DELETE, a single row
- * is a slice with lo == hi, a BASE_KEY_AT key. */
+/* An evaluated WHERE clause, allocated in the arena: the partitions as encoded pkeys (token and
+ * partition key, base/type/key.h) and the slices (clustering ranges) that apply to all of them. For
+ * UPDATE and DELETE, a single row is a slice with lo == hi, a BASE_KEY_AT key. */
 struct cqli_target {
     struct base_slice *pkeys; /* NULL if the statement scans a token range instead */
     size_t pkey_count;
     int64_t token_after, token_upto; /* as in base_read; the range is empty if they are equal */
     struct base_slices slices;
-    bool static_only; /* for UPDATE and DELETE: no clustering column is restricted */
-    struct base_filter *filters;
+    bool static_only;            /* for UPDATE and DELETE: no clustering column is restricted */
+    struct base_filter *filters; /* conditions that discard rows after they are read */
     size_t filter_count;
     bool nothing; /* the restrictions cannot match any row */
 };
@@ -61,7 +61,7 @@ struct cqli_containment {
     enum base_filter_op op; /* CONTAINS, CONTAINS_KEY or ENTRY */
     struct cqli_expr *key;  /* only for ENTRY */
     struct cqli_expr *value;
-    bool indexed;
+    bool indexed; /* an index supports the relation */
     struct cqli_containment *next;
 };
 
@@ -72,6 +72,7 @@ enum cqli_restriction_kind {
     CQLI_RESTRICTION_CONTAINS
 };
 
+/* The merged relations on one column, or on the adjacent columns of a multi-column relation. */
 struct cqli_restriction {
     enum cqli_restriction_kind kind;
     uint32_t first, count;         /* range of indexes into table->columns */
@@ -81,23 +82,30 @@ struct cqli_restriction {
     struct cqli_expr *list;     /* the list bound to "IN ?"; if set, there are no operands */
     struct cqli_operand lo, hi; /* bounds of a SLICE */
     bool lo_inclusive, hi_inclusive;
-    struct cqli_containment *contains;
-    bool indexed; /* an index supports the restriction */
-    bool sai;     /* that index is an SAI, so it can be intersected with others */
+    struct cqli_containment *contains; /* the relations of a CONTAINS restriction */
+    bool indexed;                      /* an index supports the restriction */
+    bool sai; /* that index is an SAI, so it can be intersected with others */
 };
 
+/* A prepared WHERE clause. In the field names, "pk" is the partition key and "ck" is the clustering
+ * key. */
 struct cqli_restrictions {
-    enum cqli_restrict_for use;
+    enum cqli_restrict_for use; /* the kind of statement */
     const struct base_table *table;
     bool allow_filtering;
     /* Indexed like table->columns. A multi-column restriction appears at each of its columns. */
     struct cqli_restriction **by_column;
-    struct cqli_restriction *token;           /* restriction on token(), or NULL */
-    uint32_t pk_count, ck_count, other_count; /* numbers of restricted columns */
+    struct cqli_restriction *token; /* restriction on token(), or NULL */
+    /* numbers of restricted partition key, clustering and non-key columns */
+    uint32_t pk_count, ck_count, other_count;
     bool pk_complete; /* every partition key column is restricted by EQ or IN */
     bool pk_filtered; /* the partition key restrictions filter the results of a scan */
+    /* `key_is_in`: the partition key has an IN. `key_range`: the query scans a token range instead
+     * of naming its partitions. */
     bool key_is_in, key_range;
     bool ck_filtered; /* some clustering restriction is a filter rather than part of a slice */
+    /* `uses_index`: the query reads through a secondary index. `regular_restricted`: a regular
+     * (non-static) column is restricted. */
     bool uses_index, regular_restricted;
     bool only_statics; /* the statement selects or writes only static columns */
     /* Inputs of the ALLOW FILTERING check: whether the partition key and clustering restrictions

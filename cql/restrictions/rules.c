@@ -63,6 +63,7 @@ bool cqli_clustering_filtered(const struct cqli_restrictions *r, const struct cq
            c->first != r->table->partition_key_count + position;
 }
 
+/* Sets r->ck_count and r->ck_filtered. */
 static void analyze_clustering(struct cqli_restrictions *r)
 {
     const struct cqli_restriction *c;
@@ -97,6 +98,7 @@ static int check_clustering_gap(struct cqli_prepare *p, const struct cqli_restri
 
 /* The partition key. */
 
+/* Whether any partition key restriction is a slice, is a CONTAINS, or is supported by an index. */
 struct key_facts {
     bool slice, contains, indexed;
 };
@@ -139,6 +141,8 @@ static int validate_write_partition_key(struct cqli_prepare *p, const struct cql
     return BASE_OK;
 }
 
+/* Decides whether a SELECT scans a token range and uses an index, and rejects filtering on the
+ * partition key unless it is allowed. `queriable` is set if an index supports some restriction. */
 static int validate_partition_key(struct cqli_prepare *p, struct cqli_restrictions *r,
                                   bool queriable)
 {
@@ -200,6 +204,7 @@ static bool clustering_indexed(const struct cqli_restrictions *r)
     return false;
 }
 
+/* Whether any non-key restriction is supported by an index, or has several CONTAINS relations. */
 struct other_facts {
     bool indexed, multiple_contains;
 };

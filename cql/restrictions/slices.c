@@ -20,6 +20,7 @@
 
 #define RANGES_MAX 65535
 
+/* The state of one conversion. `ranges` collects the result, unsorted until merge_ranges(). */
 struct slicing {
     const struct cqli_restrictions *r;
     struct cqli_eval *eval;
@@ -103,6 +104,7 @@ static int bound_range(struct slicing *s, struct base_slice prefix, const struct
     return rc;
 }
 
+/* Returns true if all columns of the bound have the same clustering order. */
 static bool one_direction(const struct slicing *s, const struct bound *b)
 {
     for (uint32_t i = 1; i < b->count; i++) {
@@ -145,6 +147,7 @@ static int bound_ranges(struct slicing *s, struct base_slice prefix, const struc
     return rc;
 }
 
+/* Adds the ranges under `prefix` that satisfy both bounds. */
 static int slice_of_prefix(struct slicing *s, struct base_slice prefix, const struct bound *lo,
                            const struct bound *hi)
 {
@@ -174,6 +177,8 @@ static int slice_of_prefix(struct slicing *s, struct base_slice prefix, const st
     return BASE_OK;
 }
 
+/* Evaluates one bound of the slice restriction `c`. Sets *nothing if a SELECT has a null upper
+ * bound. */
 static int bound_values(struct slicing *s, const struct cqli_restriction *c,
                         const struct cqli_operand *operand, bool start, bool inclusive,
                         struct bound *out, bool *nothing)
@@ -212,6 +217,8 @@ struct prefixes {
     size_t count;
 };
 
+/* Replaces `prefixes` by their Cartesian product with the values of the EQ or IN restriction
+ * `c`. */
 static int extend_prefixes(struct slicing *s, struct prefixes *prefixes,
                            const struct cqli_restriction *c)
 {
@@ -268,6 +275,7 @@ static int compare_ranges(const void *a, const void *b)
                               ((const struct base_range *)b)->lo);
 }
 
+/* Sorts the ranges, drops duplicates, joins adjacent ones and stores the result in out->slices. */
 static void merge_ranges(struct slicing *s, struct cqli_target *out)
 {
     size_t n = 0;

@@ -28,6 +28,7 @@ int cqli_position_set(struct cqli_select_position *position, struct base_slice p
     return rc == BASE_OK ? base_buf_put_slice(&position->ckey, ckey) : rc;
 }
 
+/* Evaluates LIMIT or PER PARTITION LIMIT. An absent or unset limit becomes UINT64_MAX. */
 static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval, struct cqli_expr *expr,
                       const char *name, uint64_t *out)
 {
@@ -49,6 +50,7 @@ static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval, struc
     return BASE_OK;
 }
 
+/* Copies `ckey` and replaces its last byte, the position marker, with `position`. */
 static int copy_with(struct cqli_select_run *run, struct base_slice ckey, uint8_t position,
                      struct base_slice *out)
 {
@@ -115,6 +117,8 @@ static int find_resume_partition(struct cqli_select_run *run)
     return bad_state(run);
 }
 
+/* Applies the client's paging state. It restores the remaining limits and makes the first read
+ * start after the last row returned. */
 static int resume(struct cqli_select_run *run)
 {
     int rc = cqli_paging_decode(run->exec->paging_state, run->select->table, &run->from,
@@ -162,6 +166,8 @@ static uint64_t most_rows_of_partition(const struct cqli_select_run *run)
     return slices->count ? slices->count : UINT64_MAX;
 }
 
+/* Computes the number of steps (reads) and allocates a slot for each read that may be open at the
+ * same time. */
 static int plan(struct cqli_select_run *run)
 {
     const struct cqli_target *target = &run->target;
@@ -192,6 +198,7 @@ static int plan(struct cqli_select_run *run)
     return BASE_OK;
 }
 
+/* Adds Cassandra's client warning for an aggregation over several partitions. */
 static void warn(struct cqli_select_run *run)
 {
     const struct cqli_restrictions *r = run->select->restrictions;

@@ -151,6 +151,7 @@ static int make_sort_key(struct cqli_output *o)
     return rc;
 }
 
+/* Records the row that was just appended at offset `at` of the result, for cqli_output_sort(). */
 static int note_sorted(struct cqli_output *o, size_t at)
 {
     if (base_arena_array_reserve(o->exec->arena, (void **)&o->sorted, &o->sorted_cap,

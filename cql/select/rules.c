@@ -63,6 +63,8 @@ static int distinct_rules(struct cqli_prepare *p, const struct cqli_select *sele
 
 /* GROUP BY. */
 
+/* The columns that a GROUP BY function refers to. `column` is the index of the first, and `count`
+ * exceeds 1 if there is another. */
 struct group_columns {
     const struct base_table *table;
     uint32_t column;
@@ -125,6 +127,8 @@ static int out_of_order(struct cqli_prepare *p)
                         "declared order in the PRIMARY KEY");
 }
 
+/* Checks that GROUP BY follows the primary key order, skipping only columns restricted by =, and
+ * sets select->group_clustering. */
 static int group_rules(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct base_table *table = p->table;
@@ -175,6 +179,8 @@ int cqli_select_rules(struct cqli_prepare *p, struct cqli_select *select)
 
 /* ORDER BY. */
 
+/* Validates one ORDER BY column and appends it to select->order. *position is the next clustering
+ * column expected. Only columns restricted by = may be skipped. */
 static int order_element(struct cqli_prepare *p, struct cqli_select *select,
                          const struct cql_name_item *item, size_t *position)
 {

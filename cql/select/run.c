@@ -20,6 +20,7 @@
 #include "cql/select/select.h"
 #include "cql/select/select_private.h"
 
+/* Gives the error `rc` a generic message unless it already has one. Returns `rc`. */
 static int fail(struct cqli_select_run *run, int rc)
 {
     struct cql_exec *exec = run->exec;
@@ -55,6 +56,7 @@ static uint64_t rows_wanted(const struct cqli_select_run *run)
     return wanted;
 }
 
+/* Builds the read command of a step. */
 static void describe_step(struct cqli_select_run *run, size_t step, struct base_read *cmd)
 {
     const struct cqli_select *select = run->select;
@@ -87,6 +89,7 @@ static void describe_step(struct cqli_select_run *run, size_t step, struct base_
     }
 }
 
+/* Consumes rows until the page is complete or a read must wait. */
 static enum cql_progress drive(struct cqli_select_run *run);
 static void ready(struct cql_read *read)
 {
@@ -210,6 +213,7 @@ static void count_returned_row(struct cqli_select_run *run)
         run->partition_rows_left--;
 }
 
+/* Appends a row of a query without aggregation, and sets *verdict if the page ends. */
 static int take_plain(struct cqli_select_run *run, const struct base_live_row *row,
                       enum verdict *verdict)
 {
@@ -232,6 +236,7 @@ static int take_plain(struct cqli_select_run *run, const struct base_live_row *r
     return run->paged ? cqli_position_set(&run->given, row->pkey, row->ckey) : BASE_OK;
 }
 
+/* Appends the row of the open group and counts it against the limits. */
 static int end_group(struct cqli_select_run *run, enum verdict *verdict)
 {
     int rc = cqli_output_group(&run->output);
@@ -246,6 +251,8 @@ static int end_group(struct cqli_select_run *run, enum verdict *verdict)
                       : BASE_OK;
 }
 
+/* Adds a row to its group. If the row starts a new group, the previous group is appended first,
+ * which may end the page. */
 static int take_into_group(struct cqli_select_run *run, const struct base_live_row *row,
                            enum verdict *verdict)
 {
@@ -311,6 +318,7 @@ static void close_all(struct cqli_select_run *run)
     cqli_output_fini(&run->output);
 }
 
+/* Sorts the result if necessary, closes all reads and sets exec->rc. An error discards the rows. */
 static void finish(struct cqli_select_run *run, int rc)
 {
     struct cql_exec *exec = run->exec;

@@ -55,15 +55,16 @@ struct cqli_select {
     const struct cql_column_spec *columns; /* name and type of each selector, also for JSON */
     const struct cqli_expr **exprs;        /* one per selector if `aggregated` is set */
     size_t selector_count;
-    struct cqli_fetch fetch;
+    struct cqli_fetch fetch;                   /* the columns to read */
     struct cqli_expr *limit, *partition_limit; /* NULL if absent */
+    /* `reversed`: rows are read against the table's clustering order */
     bool json, distinct, reversed;
     bool aggregated; /* rows are aggregated, into groups or into a single row */
     bool grouped;    /* the statement has GROUP BY */
     /* Number of leading clustering columns in the group key. */
     size_t group_clustering;
     struct cqli_expr *group_expr; /* last component of the group key, or NULL */
-    bool sorted;                  /* ORDER BY over several partitions */
+    bool sorted; /* ORDER BY spans several partitions, so the result is sorted after reading */
     struct cqli_order *order;
     size_t order_count;
 };
@@ -78,10 +79,11 @@ BASE_MUST int cqli_select_order(struct cqli_prepare *p, struct cqli_select *sele
 
 /* Execution. */
 
+/* A result row with its sort key. */
 struct cqli_sort_row {
     struct base_slice key;
-    size_t at, len; /* offset and length in result.rows */
-    size_t sequence;
+    size_t at, len;  /* offset and length in result.rows */
+    size_t sequence; /* order of arrival, which keeps the sort stable */
 };
 /* Builds the result set from rows (rows.c). `row` holds the current row. */
 struct cqli_output {
@@ -92,11 +94,11 @@ struct cqli_output {
     struct cqli_row row;
     struct cqli_eval eval;
     struct cqli_aggregation *aggregation;
-    bool in_group;
-    struct base_buf group_key, key;
-    struct base_buf json;
+    bool in_group;                  /* a group is open: it has rows but has not been appended */
+    struct base_buf group_key, key; /* the group keys of the open group and of the current row */
+    struct base_buf json;           /* scratch buffer for a row of SELECT JSON */
     struct base_slice sort_key;
-    struct cqli_sort_row *sorted;
+    struct cqli_sort_row *sorted; /* one entry per appended row, if the result must be sorted */
     size_t sorted_count, sorted_cap;
 };
 BASE_MUST int cqli_output_init(struct cqli_output *o, const struct cqli_select *select,
@@ -129,18 +131,20 @@ struct cqli_select_slot {
     struct cqli_select_run *run;
 };
 
+/* The keys of a row, and the remainder of PER PARTITION LIMIT after it. */
 struct cqli_select_position {
     struct base_buf pkey, ckey;
     uint64_t partition_rows_left;
 };
 
+/* The state of one execution of a SELECT, which produces one page. */
 struct cqli_select_run {
     struct cql_exec *exec;
     const struct cqli_select *select;
     struct cqli_target target;
     struct cqli_output output;
-    uint64_t limit, partition_limit; /* UINT64_MAX if unlimited */
-    uint64_t rows_left, partition_rows_left;
+    uint64_t limit, partition_limit;         /* UINT64_MAX if unlimited */
+    uint64_t rows_left, partition_rows_left; /* remainders of the two limits */
     bool paged;
     bool must_end; /* the memory budget allows no more rows in this page */
     /* The current step and the number of steps. */
@@ -151,9 +155,10 @@ struct cqli_select_run {
     bool resumes, is_range;
     struct cqli_paging from; /* the decoded paging state */
     struct base_slices rest; /* the unread slices of the resumed partition */
+    /* where the token range scan starts; empty for the beginning of the range */
     struct base_slice start_pkey;
-    struct cqli_select_slot *slots;
-    size_t slot_count, opened; /* opened: number of steps opened, including the current one */
+    struct cqli_select_slot *slots; /* step i uses slot i % slot_count */
+    size_t slot_count, opened;      /* opened: number of steps opened, including the current one */
     /* Maximum number of rows that a partition can yield, and rows read in the current step. */
     uint64_t partition_rows_max, step_rows;
     int64_t now_s;

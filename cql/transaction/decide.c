@@ -34,6 +34,8 @@ static bool may_grow(struct cql_exec *exec)
     return outer->may_grow(outer);
 }
 
+/* Runs a SELECT over the rows that were read. `i` is its index in run->first_reads. The caller must
+ * free exec->result. */
 static int run_select(struct cqli_transaction_run *run, size_t i, const struct cqli_let *let,
                       struct cql_exec *exec, struct base_err *err)
 {
@@ -83,6 +85,7 @@ static int evaluate_let(struct cqli_transaction_run *run, size_t i, struct base_
 
 /* The result. */
 
+/* Builds the single result row of SELECT row.column, ... */
 static int put_references(struct cqli_transaction_run *run, struct cqli_eval *eval)
 {
     struct cql_result *result = &run->exec->result;

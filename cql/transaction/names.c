@@ -21,6 +21,7 @@ const struct cqli_let *cqli_let_of(const struct cqli_transaction *t, const struc
     return let;
 }
 
+/* Resolves row.column to its index in the array of values (*number) and its type. */
 static int find_name(const struct cqli_names *names, struct cqli_prepare *p,
                      const struct cql_term *term, uint32_t *number, const struct base_type **type)
 {

@@ -1,6 +1,6 @@
-/* Ports for the statements inside a transaction. Every call returns CQL_DONE. The first pass
- * records the reads, and later passes serve them from the rows that the transaction read. The write
- * is captured instead of being applied. */
+/* Ports (storage and clock interfaces) for the statements inside a transaction. Every call returns
+ * CQL_DONE. The first pass records the reads, and later passes serve them from the rows that the
+ * transaction read. The write is captured instead of being applied. */
 #include "base/consistency.h"
 #include "base/row/transaction.h"
 #include "cql/exec.h"

@@ -23,6 +23,7 @@ static int out_of_memory(struct cqli_transaction_run *run)
 
 /* The first pass. */
 
+/* Runs a SELECT only to record its reads. */
 static int first_pass_select(struct cqli_transaction_run *run, const struct cqli_let *let)
 {
     struct cql_exec exec =
@@ -36,6 +37,8 @@ static int first_pass_select(struct cqli_transaction_run *run, const struct cqli
     return exec.rc;
 }
 
+/* Runs the modifications only to record their reads and the keys that they may write (the
+ * footprint). */
 static int first_pass_changes(struct cqli_transaction_run *run)
 {
     struct cql_exec exec =
@@ -143,6 +146,7 @@ static enum cql_progress submit_transaction(struct cqli_transaction_run *run)
 
 /* Start and cancellation. */
 
+/* Allocates the execution's state, runs the first pass and collects the partitions. */
 static int begin(struct cqli_transaction_run *run)
 {
     struct cql_exec *exec = run->exec;

@@ -20,6 +20,7 @@ struct base_type;
 
 struct cqli_place;
 
+/* A prepared LET variable, which holds at most one row, or the SELECT that produces the result. */
 struct cqli_let {
     struct base_slice name;     /* empty for the SELECT that produces the result */
     struct cql_prepared select; /* its result columns are the variable's columns */
@@ -34,10 +35,10 @@ struct cqli_test {
     const struct cqli_expr *left, *right;
     const struct base_type *type; /* type of both operands */
     enum cql_operator op;
-    bool negated;
+    bool negated; /* IS NOT NULL rather than IS NULL */
 };
 struct cqli_transaction {
-    struct cqli_names names;
+    struct cqli_names names; /* resolves row.column references */
     struct cqli_let *lets;
     size_t let_count;
     struct cqli_let *result; /* SELECT … FROM, or NULL */
@@ -46,7 +47,7 @@ struct cqli_transaction {
     size_t reference_count;
     struct cqli_test *tests;
     size_t test_count;
-    struct cql_prepared *changes;
+    struct cql_prepared *changes; /* the INSERT, UPDATE and DELETE statements */
     size_t change_count;
     /* Number of values: first those of the bind markers, then the columns of each LET. */
     size_t value_count;
@@ -62,15 +63,16 @@ const struct cqli_let *cqli_let_of(const struct cqli_transaction *t, const struc
 
 #define CQLI_TRANSACTION_READS_MAX (4 * BASE_TRANSACTION_PARTITIONS_MAX)
 
-/* The ports for the statements inside a transaction. In the first pass, each read is recorded and
- * returns no rows. In later passes, it returns the rows that the transaction read for it. */
+/* The ports (storage and clock interfaces) for the statements inside a transaction. In the first
+ * pass, each read is recorded and returns no rows. In later passes, it returns the rows that the
+ * transaction read for it. */
 struct cqli_inner {
     struct cql_ports ports;
     struct cql_exec *exec; /* the enclosing transaction's execution */
     bool is_first_pass;
     struct base_arena *arena; /* for allocations of the current pass */
     struct base_transaction_read *reads;
-    size_t read_count, next_read;
+    size_t read_count, next_read; /* the number of recorded reads, and the next one to serve */
     /* The mutations of the last write, allocated in `arena`. */
     struct base_slice mutations;
     size_t mutation_count;
@@ -87,11 +89,11 @@ struct cqli_transaction_run {
     /* Index in inner.reads of the first read of each LET, then of the result's SELECT, then of the
      * modifications. */
     size_t *first_reads;
-    struct cqli_place *places; /* evaluated keys of the modifications */
-    struct cql_value *values;  /* said->value_count entries */
-    bool *has_row;             /* one per LET */
-    struct base_arena arena;   /* reset by each call of `decide` */
-    struct cql_transaction port;
+    struct cqli_place *places;   /* evaluated keys of the modifications */
+    struct cql_value *values;    /* statement->value_count entries */
+    bool *has_row;               /* one per LET */
+    struct base_arena arena;     /* reset by each call of `decide` */
+    struct cql_transaction port; /* the request passed to the `transact` port */
 };
 /* Implements base_transaction.decide. t->ctx is the struct cqli_transaction_run. */
 BASE_MUST int cqli_transaction_decide(struct base_transaction *t, struct base_err *err);

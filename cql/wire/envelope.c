@@ -370,6 +370,9 @@ static int open_segment(struct cql_wire_in *in, const struct segment *s, size_t 
     return assemble(in, s, err);
 }
 
+/* Decodes the next message on a v5 connection. It first drains the current self-contained segment,
+ * which is either in the caller's input or decompressed in `assembly`, and then reads further
+ * segments. */
 static enum cql_wire_step next_segmented(struct cql_wire_in *in, struct base_slice bytes,
                                          size_t *used, size_t *wanted, struct cql_message *message,
                                          struct base_err *err)
@@ -484,6 +487,7 @@ void cql_wire_out_release(struct cql_wire_out *out)
         base_buf_fini(&out->bytes);
 }
 
+/* Opens a segment by appending a placeholder for its header. */
 static int begin_segment(struct cql_wire_out *out)
 {
     static const uint8_t placeholder[SEGMENT_HEADER_MAX];

@@ -8,6 +8,8 @@
 #include "base/arena.h"
 #include "cql/wire/wire.h"
 
+/* Chooses the code for a storage error: a read or write failure if replicas were involved, and
+ * otherwise a server error. */
 static enum cql_error_number failure_code(const struct cql_outcome *outcome)
 {
     if (!outcome || !outcome->required)
@@ -126,6 +128,7 @@ static int32_t code_for(uint8_t version, int32_t code)
 
 /* Encoding. */
 
+/* Appends the consistency level and two replica counts, whose meaning depends on the error code. */
 static int put_counts(struct base_buf *buf, const struct cql_outcome *o, unsigned first,
                       unsigned second)
 {
@@ -160,6 +163,7 @@ static int put_write_type(struct base_buf *buf, uint8_t version, const struct cq
     return rc == BASE_OK && has_contentions ? cql_wire_put_short(buf, error->contentions) : rc;
 }
 
+/* Appends the fields that follow the message for error `code`. */
 static int put_details(struct base_buf *buf, uint8_t version, int32_t code,
                        const struct cql_error *error)
 {

@@ -150,6 +150,7 @@ static int get_values(struct base_reader *r, struct base_arena *arena, uint8_t v
     return BASE_OK;
 }
 
+/* Decodes [bytes] so that out->data is NULL only for a null value, not for an empty one. */
 static bool get_present_bytes(struct base_reader *r, struct base_slice *out)
 {
     bool is_null;
@@ -160,6 +161,7 @@ static bool get_present_bytes(struct base_reader *r, struct base_slice *out)
     return true;
 }
 
+/* Decodes a [string] so that out->data is never NULL, which would mean that it is absent. */
 static bool get_present_string(struct base_reader *r, struct base_slice *out)
 {
     if (!cql_wire_get_string(r, out))
@@ -176,6 +178,7 @@ static int check_consistency(uint16_t code, struct base_err *err)
     return base_err_set(err, BASE_E_INVALID, "Unknown code %u for a consistency level", code);
 }
 
+/* Decodes the optional fields that `flags` selects. */
 static int get_rest(struct base_reader *r, struct base_arena *arena, uint8_t version,
                     uint32_t flags, struct cql_query_options *o, struct base_err *err)
 {

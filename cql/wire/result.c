@@ -12,6 +12,7 @@ enum { GLOBAL_TABLE = 0x01, HAS_MORE = 0x02, NO_METADATA = 0x04, METADATA_CHANGE
 
 /* Encoding. */
 
+/* Returns true if there is at least one column and all belong to the same table. */
 static bool one_table(const struct cql_column_spec *columns, size_t count)
 {
     for (size_t i = 1; i < count; i++)

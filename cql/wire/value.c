@@ -347,6 +347,7 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
 
 /* Types. */
 
+/* Appends `type` as a custom type, which is identified by its Java class name. */
 static int put_class_option(struct base_buf *buf, const struct base_type *type)
 {
     size_t at = buf->len;

@@ -88,6 +88,7 @@ void lsmi_segment_head(struct base_slice bytes, struct lsm_records_head *out)
                                                    base_checksum(bytes.data, 40)};
 }
 
+/* Makes all later writes fail. Only the first cause is kept. The caller holds the lock. */
 static void stop(struct lsmi_log *log, const struct base_err *cause)
 {
     if (log->cause.code == BASE_OK)
@@ -173,6 +174,7 @@ static int segment_create(struct lsmi_log *log, uint64_t id, uint64_t size,
     return BASE_OK;
 }
 
+/* Removes and returns a recyclable segment of at least `size` bytes, or returns NULL. */
 static struct lsmi_segment *free_list_take(struct lsmi_log *log, uint64_t size)
 {
     for (struct lsmi_segment **at = &log->free_list; *at; at = &(*at)->next) {
@@ -331,6 +333,8 @@ static int segment_ensure(struct lsmi_log *log, uint64_t size, struct base_err *
 
 /* Appending. */
 
+/* Appends a record, switching segments if necessary, and sets *position to its start. The caller
+ * holds the lock. */
 static int append(struct lsmi_log *log, struct base_slice payload, uint32_t kind, uint32_t count,
                   uint64_t *position, struct base_err *err)
 {
@@ -539,6 +543,7 @@ void lsmi_log_get_stats(struct lsmi_log *log, struct lsmi_log_stats *stats)
 
 /* Closing. */
 
+/* Syncs the log, ends the newest segment with an END record and truncates it there. */
 static int log_close_newest(struct lsmi_log *log, struct base_err *err)
 {
     /* The last writes may not be durable, so the close must not report success. */

@@ -42,7 +42,9 @@ struct lsmi_log_sink {
 BASE_MUST int lsmi_log_replay(struct lsmi_log *log, const struct lsmi_log_sink *sink,
                               struct base_err *err);
 
-/* These implement lsm_get_log_end and lsm_expect_log_end (lsm/fence.h). */
+/* lsmi_log_get_end returns the position after the last group written. Passing such a position to
+ * lsmi_log_expect_end before a later replay makes that replay report corruption if the log ends
+ * earlier. See lsm_get_log_end and lsm_expect_log_end (lsm/fence.h). */
 uint64_t lsmi_log_get_end(struct lsmi_log *log);
 void lsmi_log_expect_end(struct lsmi_log *log, uint64_t position);
 

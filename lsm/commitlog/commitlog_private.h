@@ -21,6 +21,7 @@ enum { LSMI_SEGMENT_VERSION = 1 };
 
 struct lsmi_segment {
     struct lsmi_segment *next; /* the next newer segment */
+    /* `size` is the file's size, and `seed` seeds the checksums of its records. */
     uint64_t id, size, seed;
     uint64_t used; /* offset at which the records end; set by replay */
     /* NULL for a segment of an earlier process, which is only tracked until it is discarded */
@@ -32,12 +33,15 @@ struct lsmi_log {
     struct base_fs *fs;
     struct base_random *random;
     char *dir;
+    /* The size of a normal segment, and the first position that replay needs. */
     uint64_t segment_size, low;
     uint64_t known_end; /* earlier processes wrote durable records up to this position */
     bool read_only;     /* `low` is then advanced to the first record that was not read yet */
 
     pthread_mutex_t lock;
     pthread_cond_t changed; /* signalled when a sync ends or a spare is ready */
+    /* `syncing` and `preparing` are set while a thread syncs the log or creates `spare`, without
+     * holding the lock. */
     bool replayed, syncing, preparing;
     struct base_err cause;                /* why the log stopped; code 0 if it has not */
     struct lsmi_segment *oldest, *newest; /* records go to newest->file, if it is open */
@@ -45,16 +49,16 @@ struct lsmi_log {
     struct lsmi_segment *unsynced;        /* oldest segment that may have unsynced bytes */
     struct lsmi_segment *free_list;       /* discarded segments to be recycled */
     unsigned free_count;
-    uint64_t next_id; /* id of the next segment */
-    uint64_t offset;  /* write offset in `newest` */
-    uint64_t synced;  /* position up to which the log is durable */
-    uint64_t dirty;   /* end of the last group; nothing needs a sync if synced >= dirty */
-    struct base_buf buf;
+    uint64_t next_id;    /* id of the next segment */
+    uint64_t offset;     /* write offset in `newest` */
+    uint64_t synced;     /* position up to which the log is durable */
+    uint64_t dirty;      /* end of the last group; nothing needs a sync if synced >= dirty */
+    struct base_buf buf; /* the record being assembled */
     uint8_t tail[LSMI_LOG_BLOCK]; /* contents of the current block before `offset` */
     /* Statistics are read without the lock, which a stalled write may hold. */
     _Atomic uint64_t syncs, records, segment_count;
-    atomic_bool stopped; /* true once `cause` is set */
-    _Atomic uint64_t position;
+    atomic_bool stopped;       /* true once `cause` is set */
+    _Atomic uint64_t position; /* position of the next record */
     _Atomic uint64_t size_bytes;
     /* set when the newest segment is half full or smaller than `segment_size` */
     atomic_bool want_spare;
@@ -65,6 +69,7 @@ static inline uint64_t lsmi_position(uint64_t segment, uint64_t offset)
     return segment << 32 | offset;
 }
 void lsmi_segment_path(const struct lsmi_log *log, uint64_t id, char path[LSMI_LOG_PATH_MAX]);
+/* Returns the checksum seed for the records of a segment. */
 uint64_t lsmi_segment_seed(uint64_t id, uint64_t salt);
 /* Encodes a segment header, including its checksum. */
 void lsmi_segment_encode_header(uint8_t out[LSMI_SEGMENT_HEADER], uint64_t id, uint64_t salt,

@@ -29,6 +29,8 @@ struct replay {
     bool torn;                        /* the log ends without an END record */
 };
 
+/* Opens the segment as r->file, and reads its size and checksum seed. Returns NOTFOUND if the file
+ * or its header is absent. */
 static int segment_open(struct replay *r, struct lsmi_segment *segment, struct base_err *err)
 {
     char path[LSMI_LOG_PATH_MAX];
@@ -56,6 +58,8 @@ static bool is_cancelled(const struct replay *r, uint64_t position)
     return false;
 }
 
+/* In the first pass, notes the record's synced position and any cancellation. In the second,
+ * applies the record if it is a group that was not cancelled. */
 static int record_handle(struct replay *r, uint64_t position, const struct lsm_record *record,
                          struct base_err *err)
 {
@@ -153,8 +157,8 @@ static int check_ids(struct lsmi_log *log, struct base_err *err)
     return BASE_OK;
 }
 
-/* An empty, short or missing last segment looks like the result of a crash, unless the caller knows
- * how far the log once reached. */
+/* Returns CORRUPT if the log ends before `known_end`. Without that position from the caller, an
+ * empty, short or missing last segment looks like the result of a crash. */
 static int check_known_end(const struct replay *r, struct base_err *err)
 {
     const struct lsmi_log *log = r->log;
@@ -313,6 +317,7 @@ static int cut_tail(struct replay *r, struct base_err *err)
     }
 }
 
+/* Runs the second pass, which passes the groups to `sink`. */
 static int apply_all(struct replay *r, const struct lsmi_log_sink *sink, struct base_err *err)
 {
     r->sink = sink;
@@ -449,6 +454,8 @@ struct listing {
     int rc;
 };
 
+/* Inserts the file `name` into the log's list of segments in id order, unless it is not a
+ * segment. */
 static int list_add(void *ctx, const char *name)
 {
     struct listing *listing = ctx;

@@ -20,14 +20,15 @@ struct lsmi_compaction {
     struct base_source *merge;
     struct lsmi_sst_source *sources; /* input_count entries */
     size_t input_count;
-    const struct lsmi_walk *salvage; /* if not NULL, read instead of `sources` */
-    struct base_read all;
+    /* if not NULL, reads the intact blocks of a corrupt input instead of `sources` */
+    const struct lsmi_walk *salvage;
+    struct base_read all;            /* the command that selects all data */
     const struct lsm_tokens *tokens; /* ranges not yet passed; NULL keeps all */
     size_t token_count;
-    struct lsmi_sink *beside;
-    bool in_partition, ended; /* ended: only the sink and the writer remain to be finished */
-    uint64_t size_bytes;      /* total size of the inputs' data sections */
-    struct lsm_sstable_info info;
+    struct lsmi_sink *beside;     /* also receives the output (an index build); may be NULL */
+    bool in_partition, ended;     /* ended: only the sink and the writer remain to be finished */
+    uint64_t size_bytes;          /* total size of the inputs' data sections */
+    struct lsm_sstable_info info; /* statistics of the finished output */
 };
 
 /* Steps. */
@@ -67,6 +68,7 @@ static int take_partition(struct lsmi_compaction *c, size_t *moved, bool *end, s
     return lsmi_sst_writer_partition(c->writer, &p, err);
 }
 
+/* Copies the next row or range tombstone marker to the output, and adds its size to *moved. */
 static int take_item(struct lsmi_compaction *c, size_t *moved, struct base_err *err)
 {
     struct base_item item;
@@ -83,6 +85,7 @@ static int take_item(struct lsmi_compaction *c, size_t *moved, struct base_err *
     return lsmi_sst_writer_item(c->writer, &item, err);
 }
 
+/* Completes the output file, or removes it if it is empty. */
 static int finish(struct lsmi_compaction *c, struct base_err *err)
 {
     if (lsmi_sst_writer_is_empty(c->writer)) { /* no data remained */

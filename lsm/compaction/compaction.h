@@ -17,13 +17,15 @@ struct lsmi_compaction;
 struct lsmi_compaction_config;
 
 struct lsmi_compaction_config {
-    struct lsmi_sst_params out;
+    struct lsmi_sst_params out;        /* parameters of the output SSTable */
     struct lsm_sstable *const *inputs; /* the compaction takes its own references */
     size_t input_count;
     /* Not NULL: the only input is read through this walk, which skips unreadable blocks. Borrowed
      * until close. */
     struct lsmi_walk *salvage;
+    /* Cells expire as of `now_s`, and tombstones older than `gc_before_s` may be purged. */
     int64_t now_s, gc_before_s;
+    /* See lsmi_compaction_open. It is called with `ctx`. */
     int64_t (*overlap_ts)(void *ctx, struct base_slice pkey);
     void *ctx;
     const struct base_gone_column *gone; /* dropped columns; borrowed until close */
@@ -31,8 +33,8 @@ struct lsmi_compaction_config {
     /* Only partitions in these token ranges are kept; NULL keeps all. Borrowed until close. */
     const struct lsm_tokens *tokens;
     size_t token_count;
-    /* Receives everything that is written, and is finished before the output file. Borrowed until
-     * close. May be NULL. */
+    /* A second consumer of the output, such as an index build. It receives everything that is
+     * written, and is finished before the output file. Borrowed until close. May be NULL. */
     struct lsmi_sink *beside;
 };
 

@@ -30,6 +30,7 @@ static bool fits_bucket(uint64_t size, double mean, const double *options)
            (s < min && mean < min);
 }
 
+/* Chooses up to max_threshold SSTables from the eligible bucket with the smallest mean size. */
 static size_t pick(const struct lsm_sstable_info *infos, size_t n, const double *options,
                    size_t *chosen)
 {

@@ -16,7 +16,7 @@ int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
     return rc;
 }
 
-/* Every row key ends with AT, like the clustering key of any SSTable row. */
+/* Every row key ends with BASE_KEY_AT, like the clustering key of any SSTable row. */
 int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struct base_buf *out)
 {
     /* 00 00 occurs in no escaped key and sorts before all keys of the token. */

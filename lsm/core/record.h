@@ -42,6 +42,7 @@ static inline uint64_t lsmi_record_size(uint64_t payload_len)
     return LSMI_RECORD_HEADER +
            ((payload_len + LSMI_RECORD_ALIGN - 1) & ~(uint64_t)(LSMI_RECORD_ALIGN - 1));
 }
+/* Returns the head check for the 4 length bytes at `length`. */
 static inline uint32_t lsmi_record_head_check(const uint8_t *length, uint64_t seed)
 {
     return (uint32_t)(base_checksum_seeded(length, 4, seed) >> 32);

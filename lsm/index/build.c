@@ -23,35 +23,40 @@
 
 enum { PATH_MAX_ = 4096, RUNS_MAX = 4096 };
 
+/* A buffered index key: a term key followed by a row key. */
 struct record {
     uint32_t term_len, key_len; /* lengths of the term key and of the whole key */
     uint8_t key[];
 };
+/* An element of the sort array. `prefix` holds the key's first 8 bytes, which decide most
+ * comparisons. */
 struct sorted {
     uint64_t prefix;
     const struct record *record;
 };
 /* Build state of one index. */
 struct part {
-    bool wanted;
+    bool wanted; /* this build includes the index */
     uint32_t id;
-    const struct record **records;
+    const struct record **records; /* the keys buffered since the last run was spilled */
     size_t count, cap;
     unsigned run_count;
     struct lsmi_compaction *merge; /* merge of the runs, while in progress */
-    struct lsm_sstable **runs;
-    bool in_place; /* the file has its final name */
+    struct lsm_sstable **runs;     /* the `run_count` spilled runs, opened for the merge */
+    bool in_place;                 /* the file has its final name */
 };
 struct lsmi_index_build {
     struct lsmi_sink sink;
     struct lsmi_index_config config;
-    char *dir, *name;
+    char *dir, *name; /* copies of the directory and of the table's name */
     struct part *parts;
     size_t part_count;
     struct base_arena arena; /* holds the records */
     struct base_buf scratch, key, pkey;
     bool key_terms_due; /* the partition key's terms have yet to be added */
     size_t at;          /* index of the part that is being finished */
+    /* `finishing`: all rows have been added. `done`: all files are durable. `keep`: closing the
+     * build leaves the files in place. */
     bool finishing, done, keep;
 };
 
@@ -62,6 +67,8 @@ struct adding {
     struct base_slice ckey;
 };
 
+/* Buffers the index key for a term of the current row. `index` is the index's position in the
+ * indexer. */
 static int add_key(void *ctx, size_t index, struct base_slice term)
 {
     struct adding *a = ctx;
@@ -102,6 +109,7 @@ static size_t memory_used(const struct lsmi_index_build *b)
     return used;
 }
 
+/* Spills the buffered keys of every index as one sorted run each, and frees their memory. */
 static int flush_runs(struct lsmi_index_build *b, struct base_err *err);
 
 /* Adds the terms of the partition key, once the partition is known to contain data. */
@@ -157,6 +165,7 @@ static void run_path(const struct lsmi_index_build *b, const struct part *part, 
              part->id, run);
 }
 
+/* Returns the temporary name under which a component is written. */
 static void new_path(const struct lsmi_index_build *b, const struct part *part,
                      char path[PATH_MAX_])
 {
@@ -164,6 +173,8 @@ static void new_path(const struct lsmi_index_build *b, const struct part *part,
              part->id);
 }
 
+/* Returns the parameters for writing a run or a component. The `level` field stores the index
+ * id. */
 static struct lsmi_sst_params params_of(const struct lsmi_index_build *b, const struct part *part,
                                         const char *path, uint64_t terms)
 {
@@ -194,6 +205,7 @@ static int write_row_key(struct lsmi_sst_writer *w, struct base_slice row_key, s
     return lsmi_sst_writer_item(w, &item, err);
 }
 
+/* Writes sorted keys without duplicates: each term as a partition, and its row keys as rows. */
 static int write_sorted(struct lsmi_sst_writer *w, const struct sorted *items, size_t count,
                         struct base_err *err)
 {
@@ -282,6 +294,7 @@ static void remove_runs(struct lsmi_index_build *b, struct part *part)
     part->runs = NULL;
 }
 
+/* Opens the index's runs and starts the compaction that merges them into the component. */
 static int merge_open(struct lsmi_index_build *b, struct part *part, struct base_err *err)
 {
     char path[PATH_MAX_];
@@ -446,6 +459,7 @@ void lsmi_index_build_keep(struct lsmi_index_build *b)
     b->keep = true;
 }
 
+/* Deletes the index's runs and, unless the build is kept, its component file. */
 static void remove_files(struct lsmi_index_build *b, struct part *part)
 {
     char path[PATH_MAX_];

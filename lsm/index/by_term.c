@@ -1,8 +1,9 @@
 /* Index lookup of one term: a k-way merge of the sorted row keys from all memtables and SSTables of
  * a table (lsm/index/index.h).
  *
- * The set of components is fixed when the iterator is opened. A component that is detached later,
- * because it is corrupt or its index was dropped, remains readable by this iterator.
+ * A component is the index file of one SSTable. The set of components is fixed when the iterator is
+ * opened. A component that is detached later, because it is corrupt or its index was dropped,
+ * remains readable by this iterator.
  *
  * A memtable's shards are in token order and thus in row key order, so they are read in sequence as
  * one input. A component is read as an ordinary SSTable in which the term is a partition and its
@@ -77,6 +78,7 @@ static int page_next(struct by_term *c, struct input *in, bool first, struct bas
     return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
 }
 
+/* Advances an indexed memtable to the term's next row key, moving on to later shards as needed. */
 static int memtable_next(struct by_term *c, struct input *in, struct base_err *err)
 {
     in->row_key = (struct base_slice){0};
@@ -146,8 +148,8 @@ static int scan_open(struct by_term *c, struct input *in, struct lsmi_memtable *
     return rc;
 }
 
-/* A corrupt index file is rebuilt in the background; this read continues by scanning the
- * SSTable. */
+/* Handles the error `rc` from reading a component. A corrupt one is reported, so that it is rebuilt
+ * in the background, and this read continues by scanning the SSTable. Other errors are returned. */
 static int component_failed(struct by_term *c, struct input *in, int rc, struct base_err *err)
 {
     if (rc != BASE_E_CORRUPT)
@@ -214,6 +216,7 @@ static int set_bounds(struct by_term *c)
     return base_buf_put_slice(&c->lo, lo);
 }
 
+/* Adds a memtable as an input: its index tree if it has the index, and otherwise a scan. */
 static int add_memtable(struct by_term *c, struct lsmi_memtable *mt, const uint64_t *seq,
                         struct base_err *err)
 {
@@ -231,6 +234,7 @@ static int add_memtable(struct by_term *c, struct lsmi_memtable *mt, const uint6
     return scan_open(c, &c->inputs[c->count++], mt, seq, NULL, err);
 }
 
+/* Adds an SSTable as an input: its component if it has one, and otherwise a scan. */
 static int add_sstable(struct by_term *c, struct lsm_sstable *sst, struct base_err *err)
 {
     uint32_t id = base_indexer_id(c->config.indexer, c->config.index);
@@ -255,6 +259,7 @@ static int add_inputs(struct by_term *c, struct base_err *err)
     return rc;
 }
 
+/* Returns the smallest row key of all inputs, skipping duplicates. */
 static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *end,
                 struct base_err *err)
 {

@@ -46,6 +46,8 @@ bool lsmi_indexer_has(const struct base_indexer *indexer, uint32_t index_id)
     return false;
 }
 
+/* Returns whether the component was built for this SSTable and index. Its `level` field stores the
+ * index id. */
 static bool belongs_to(const struct lsm_sstable *component, const struct lsm_sstable *sst,
                        uint32_t index_id)
 {
@@ -54,6 +56,8 @@ static bool belongs_to(const struct lsm_sstable *component, const struct lsm_sst
            base_uuid_equal(a->host_id, b->host_id);
 }
 
+/* Opens and attaches the component at `path` if it exists. An unusable file is removed, to be
+ * rebuilt later. */
 static int open_one(struct base_fs *fs, const char *path, struct base_log *log,
                     struct lsmi_cache *cache, struct lsm_sstable *sst, uint32_t index_id,
                     struct base_err *err)

@@ -115,8 +115,8 @@ struct lsmi_row_keys {
 };
 
 /* Parameters of a term lookup across a table's memtables and SSTables (by_term.c). Those that lack
- * the index are scanned as the iterator advances. The memtables and SSTables (a view), `cmd` and
- * the indexer must outlive the iterator. */
+ * the index are scanned as the iterator advances. The memtables and SSTables, `cmd` and the indexer
+ * must outlive the iterator. */
 struct lsmi_term_config {
     struct lsmi_memtable *const *memtables;
     const uint64_t (*seq)[LSMI_SHARDS_MAX]; /* snapshot of each memtable */

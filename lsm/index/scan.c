@@ -23,7 +23,9 @@ struct lsmi_index_scan {
     struct lsmi_mt_source mt;
     struct base_source *source; /* points into `sst` or `mt` */
     struct base_buf scratch, pkey, row_key;
-    unsigned misses;
+    unsigned misses; /* rows and partitions examined since the last row key was returned */
+    /* `key_terms_due`: the partition key's terms have yet to be checked. `hit`: the current row or
+     * partition contains the term. */
     bool in_partition, key_terms_due, hit;
 };
 
@@ -34,6 +36,7 @@ static int match_term(void *ctx, size_t index, struct base_slice term)
     return BASE_OK;
 }
 
+/* Returns the callback through which the indexer passes terms to match_term(). */
 static struct base_index_emit emit_of(struct lsmi_index_scan *s)
 {
     return (struct base_index_emit){match_term, s, &s->scratch};
@@ -47,6 +50,8 @@ static int terms_failed(const struct lsmi_index_scan *s, int rc, struct base_err
                         s->config.sst ? "an SSTable" : "a memtable", base_err_words(rc));
 }
 
+/* Sets *row_key to the key of the row `ckey` in the current partition, or of the whole partition if
+ * `ckey` is empty. */
 static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
                         struct base_slice *row_key)
 {
@@ -70,6 +75,7 @@ static int match_partition_key(struct lsmi_index_scan *s)
     return base_indexer_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
 }
 
+/* Starts a partition and checks the terms of its static row, if it has one. */
 static int match_partition(struct lsmi_index_scan *s, const struct base_partition *p)
 {
     struct base_index_emit emit = emit_of(s);

@@ -149,6 +149,7 @@ static struct lsmi_btree_node *node_new(struct base_arena *arena, unsigned cap, 
     return node;
 }
 
+/* Inserts an entry at index `at` of a node that is not full. `child` is ignored in a leaf. */
 static void node_put(struct lsmi_btree_node *node, unsigned at, uint64_t prefix,
                      struct lsmi_btree_item *item, struct lsmi_btree_node *child)
 {
@@ -360,6 +361,8 @@ bool lsmi_btree_prev(struct lsmi_btree_cursor *cursor)
     return true;
 }
 
+/* Asserts the invariants of a subtree and returns its number of items. *leaf_before is the last
+ * leaf visited. */
 static uint64_t node_check(const struct lsmi_btree_node *node, unsigned height,
                            const struct lsmi_btree_node **leaf_before)
 {

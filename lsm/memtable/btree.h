@@ -36,10 +36,10 @@ struct lsmi_btree {
 /* Insertion point for a key. lsmi_btree_locate() fills it in, and the next insert invalidates
  * it. */
 struct lsmi_btree_spot {
-    uint64_t prefix;
+    uint64_t prefix;    /* the key's first 8 bytes */
     bool before_single; /* at height 0: the new item sorts before the existing one */
     struct lsmi_btree_node *node[LSMI_BTREE_HEIGHT_MAX]; /* path from the root to the leaf */
-    uint16_t at[LSMI_BTREE_HEIGHT_MAX];
+    uint16_t at[LSMI_BTREE_HEIGHT_MAX];                  /* index within each node of the path */
 };
 
 /* Returns the item with this key, or NULL. */
@@ -57,7 +57,7 @@ bool lsmi_btree_insert(struct lsmi_btree *tree, struct base_arena *arena,
 struct lsmi_btree_cursor {
     const struct lsmi_btree_node *leaf; /* NULL if the tree has no nodes */
     struct lsmi_btree_item *single;     /* at height 0: the only item, or NULL */
-    unsigned at;
+    unsigned at;                        /* index in `leaf`; at height 0, 1 means past `single` */
 };
 /* Positions the cursor on the first item >= `key`, or past the last item. Returns true on an exact
  * match. */

@@ -53,6 +53,8 @@ struct adding {
     struct base_slice pkey, ckey; /* an empty `ckey` stands for the whole partition */
 };
 
+/* Inserts the key for a term of the current row into the tree of index number `index`, unless it is
+ * present. */
 static int add_key(void *ctx, size_t index, struct base_slice term)
 {
     struct adding *a = ctx;

@@ -89,6 +89,7 @@ static struct lsmi_mt_shard *shard_of(struct lsmi_memtable *mt, struct base_slic
 
 /* Applying the parts of a mutation. The caller holds the shard's write lock. */
 
+/* Returns the partition, inserting it if it is absent, or NULL if memory runs out. */
 static struct lsmi_mt_partition *partition_get(struct lsmi_mt_shard *shard, struct base_slice pkey)
 {
     struct lsmi_btree_spot spot;
@@ -103,6 +104,7 @@ static struct lsmi_mt_partition *partition_get(struct lsmi_mt_shard *shard, stru
     return lsmi_btree_insert(&shard->partitions, &shard->arena, &spot, &part->item) ? part : NULL;
 }
 
+/* Returns the row, inserting it without a version if it is absent, or NULL if memory runs out. */
 static struct lsmi_mt_row *row_get(struct lsmi_mt_shard *shard, struct lsmi_mt_partition *part,
                                    struct base_slice ckey)
 {
@@ -144,6 +146,7 @@ static int version_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, u
     return BASE_OK;
 }
 
+/* Merges `row` with the newest version at *slot and pushes the result as a new version. */
 static int row_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
                     struct lsmi_row_version **slot, struct base_slice row)
 {
@@ -157,6 +160,7 @@ static int row_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint6
     return version_push(mt, shard, seq, slot, shard->scratch.data, shard->scratch.len);
 }
 
+/* Applies the mutation's partition tombstone, static row and range tombstones. */
 static int extra_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
                        struct lsmi_mt_partition *part, const struct base_mutation *m)
 {
@@ -218,6 +222,7 @@ static void unapply(struct lsmi_mt_shard *shard, uint64_t seq, const struct base
     }
 }
 
+/* Adds all of the mutation's index keys and versions under the sequence number `seq`. */
 static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
                        const struct base_mutation *m)
 {

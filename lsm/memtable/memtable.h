@@ -137,15 +137,15 @@ struct lsmi_mt_source {
     struct base_source source;
     struct lsmi_memtable *mt;
     const struct base_read *cmd;
-    uint64_t seq[LSMI_SHARDS_MAX]; /* snapshot: the sequence number of each shard */
-    unsigned shard;                /* current shard */
-    bool exhausted;                /* there are no more partitions */
-    bool ready;                    /* the first partition is already loaded (point read) */
-    bool failed;                   /* an allocation failed */
-    struct lsmi_mt_partition *part;
+    uint64_t seq[LSMI_SHARDS_MAX];  /* snapshot: the sequence number of each shard */
+    unsigned shard;                 /* current shard */
+    bool exhausted;                 /* there are no more partitions */
+    bool ready;                     /* the first partition is already loaded (point read) */
+    bool failed;                    /* an allocation failed */
+    struct lsmi_mt_partition *part; /* the current partition, or NULL */
     struct lsmi_btree_cursor part_cursor;
     uint32_t part_count; /* item count of the shard's tree when `part_cursor` was last valid */
-    struct base_partition head;
+    struct base_partition head; /* its key, tombstone and static row */
     /* The partition's range tombstones, as markers. */
     struct base_arena arena;
     struct base_marker *markers;
@@ -153,6 +153,8 @@ struct lsmi_mt_source {
     struct base_deletion open; /* range tombstone in effect at the current position */
     /* The current slice. */
     size_t slice; /* index in read order */
+    /* ENTER: the slice's first page has yet to be loaded. OPEN: the marker at its start, if any,
+     * has yet to be returned. INSIDE: its rows and markers are being returned. */
     enum { LSMI_MT_SLICE_ENTER, LSMI_MT_SLICE_OPEN, LSMI_MT_SLICE_INSIDE } state;
     /* Keys of the markers that open and close a range tombstone at the slice's bounds. Their
      * position is never BASE_KEY_AT. */
@@ -161,7 +163,7 @@ struct lsmi_mt_source {
     /* The current page of rows. */
     struct lsmi_btree_cursor row_cursor;
     uint32_t row_count; /* item count of the partition's tree when `row_cursor` was last valid */
-    bool page_more;
+    bool page_more;     /* the slice may have rows after this page */
     unsigned page_at, page_count;
     struct {
         struct base_slice ckey, row;

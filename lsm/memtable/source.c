@@ -18,6 +18,7 @@
 #include "base/row/read.h"
 #include "base/type/key.h"
 
+/* Returns the newest version of the chain that is visible at `seq`, or NULL. */
 static const struct lsmi_row_version *version_at(const struct lsmi_row_version *version,
                                                  uint64_t seq)
 {
@@ -48,6 +49,7 @@ static const struct base_range *slice_at(const struct lsmi_mt_source *src)
 
 /* Collecting rows. The caller holds the shard's read lock. */
 
+/* Appends the row to the page, unless it has no visible version. */
 static void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
 {
     const struct lsmi_row_version *version = version_at(row->head, src->seq[src->shard]);
@@ -58,6 +60,8 @@ static void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
     src->page_count++;
 }
 
+/* Fills the page with up to `cap` rows of `range` that follow the key `last`, or from the start of
+ * the range if `last` is empty. */
 static void page_fill_forward(struct lsmi_mt_source *src, struct base_range range, unsigned cap,
                               struct base_slice last)
 {
@@ -80,6 +84,7 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct base_range rang
     }
 }
 
+/* Like page_fill_forward(), in descending order. */
 static void page_fill_reverse(struct lsmi_mt_source *src, struct base_range range, unsigned cap,
                               struct base_slice last)
 {
@@ -217,6 +222,7 @@ static const struct base_marker *marker_peek(const struct lsmi_mt_source *src)
     return marker;
 }
 
+/* Sets *out to a marker at which the range tombstone changes from `from` to `to` in read order. */
 static void emit_marker(struct lsmi_mt_source *src, struct base_slice ckey,
                         struct base_deletion from, struct base_deletion to, struct base_item *out)
 {

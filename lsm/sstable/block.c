@@ -1,6 +1,9 @@
 /* Block search and access, and validation of index blocks. Data blocks are validated in
  * block_unpack.c, and both kinds are built in block_build.c.
  *
+ * A key is stored in three parts: a prefix that it shares with its neighbours, a head of four bytes
+ * in a dense array, and the remainder in a record, which also holds the value (the body).
+ *
  * Invariants:
  *  1. Everything that an accessor can touch was checked when the block was decoded, so accessors
  *     perform no checks.
@@ -56,11 +59,12 @@ void lsmi_block_unpin(struct lsmi_block *b)
  * bit), followed by the suffix without its first four bytes. */
 struct record {
     uint32_t suffix_len;
-    bool bit;
+    bool bit;            /* the row is a marker, or the partition has flags and optional fields */
     const uint8_t *rest; /* suffix_len - 4 bytes, if more than 4 */
     const uint8_t *body, *end;
 };
 
+/* Returns the number of suffix bytes that follow the head and are stored in the record. */
 static inline uint32_t rest_len(uint32_t suffix_len)
 {
     return suffix_len > LSMI_HEAD_LEN ? suffix_len - LSMI_HEAD_LEN : 0;
@@ -235,6 +239,7 @@ int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i)
     return base_token_get(token);
 }
 
+/* Decodes a tombstone. Returns false if it is truncated or denotes no deletion. */
 static bool get_deletion(struct base_reader *in, struct base_deletion *d)
 {
     uint64_t ts, local_s;

@@ -30,22 +30,22 @@ enum lsmi_block_kind { LSMI_BLOCK_DATA = 1, LSMI_BLOCK_INDEX = 2 };
 /* A block in memory. It is immutable once parsed and is freed with its last reference. */
 struct lsmi_block {
     _Atomic uint32_t refs;
-    uint32_t size;
+    uint32_t size;         /* bytes of `bytes` in use */
     uint64_t file, offset; /* cache key; `offset` is the frame's position in the file */
     bool cached;           /* in the block cache; guarded by the shard's lock */
     /* Set by lsmi_block_unpack and lsmi_block_parse: */
-    bool wide; /* offsets are u32 */
-    uint8_t flags;
+    bool wide;             /* offsets are u32 */
+    uint8_t flags;         /* block flags, as defined in block_layout.h */
     uint32_t level;        /* index blocks: 1 points to data blocks */
     struct lsmi_keys keys; /* partition keys (data block) or separators (index block) */
-    /* Data blocks: the rows and markers of all partitions. Each partition has its own key
-     * prefix. */
+    /* Data blocks: the clustering keys (ckeys) of the rows and range tombstone markers of all
+     * partitions. Each partition has its own key prefix. */
     struct lsmi_keys rows;
-    struct base_slice prefix;
+    struct base_slice prefix;  /* common prefix of all entries of `keys` */
     const uint8_t *child_ends; /* index blocks: end of each child relative to child_base (le32) */
-    uint64_t child_base;
-    uint32_t frame_len;
-    uint32_t capacity; /* allocated length of `bytes`; at least `size` */
+    uint64_t child_base;       /* index blocks: file offset of the first child */
+    uint32_t frame_len;        /* length on disk, including the checksum trailer */
+    uint32_t capacity;         /* allocated length of `bytes`; at least `size` */
     uint8_t bytes[];
 };
 
@@ -88,7 +88,8 @@ bool lsmi_block_heads_padded(const struct lsmi_block *b);
 
 /* The part of a partition that is stored in one block. */
 struct lsmi_block_partition {
-    struct base_slice pkey;        /* builder only; readers call lsmi_block_pkey() */
+    /* token and partition key; builder only, readers call lsmi_block_pkey() */
+    struct base_slice pkey;
     uint32_t row_begin, row_end;   /* readers only: its rows in this block */
     struct base_slice ckey_prefix; /* readers only: common prefix of those rows */
     bool continued;                /* the partition began in an earlier block */
@@ -143,14 +144,17 @@ int lsmi_index_compare(const struct lsmi_block *b, uint32_t i, struct base_slice
 
 /* Block builders. */
 
+/* A buffered row or marker. `key_at` and `payload_at` are offsets into the builder's `bytes`. */
 struct lsmi_builder_row {
     uint32_t key_at, key_len, payload_at, payload_len;
     bool marker;
 };
+/* A buffered partition. `key_at` and `static_at` (the static row) are offsets into the builder's
+ * `bytes`. */
 struct lsmi_builder_partition {
     uint32_t key_at, key_len, static_at, static_len;
-    uint32_t row_begin, prefix_len;
-    struct lsmi_block_partition head; /* its slices are not used */
+    uint32_t row_begin, prefix_len;   /* length of the common prefix of its clustering keys */
+    struct lsmi_block_partition head; /* flags and tombstones; the slices in it are not used */
 };
 struct lsmi_block_builder {
     struct base_buf bytes; /* full keys and payloads, in the order added */
@@ -160,9 +164,10 @@ struct lsmi_block_builder {
     size_t payload_bytes; /* size of everything except row keys */
     size_t key_bytes;     /* size of row keys after prefix compression */
     size_t unpacked_len;  /* in-memory size of the last finished block */
-    uint64_t *numbers;    /* scratch for lsmi_builder_finish(): the columns */
+    uint64_t *numbers;    /* scratch for lsmi_builder_finish(): values of the packed columns */
     size_t number_cap;
-    struct base_buf extras; /* scratch for lsmi_builder_finish() */
+    /* scratch for lsmi_builder_finish(): the partitions' flags, tombstones and static rows */
+    struct base_buf extras;
 };
 void lsmi_builder_init(struct lsmi_block_builder *b);
 void lsmi_builder_fini(struct lsmi_block_builder *b);
@@ -183,6 +188,8 @@ BASE_MUST int lsmi_builder_add(struct lsmi_block_builder *b, const struct base_i
 BASE_MUST int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues,
                                   struct base_buf *out);
 
+/* A buffered index entry. `key_at` is the separator's offset in the builder's `keys`, and
+ * `child_end` is the end of the child block relative to `child_base`. */
 struct lsmi_index_entry {
     uint32_t key_at, key_len, child_end;
 };
@@ -190,7 +197,8 @@ struct lsmi_index_builder {
     struct base_buf keys;
     struct lsmi_index_entry *entries;
     size_t count, cap;
-    uint64_t child_base, child_end; /* file offsets */
+    /* file offsets of the first child's start and the last child's end */
+    uint64_t child_base, child_end;
 };
 void lsmi_index_builder_init(struct lsmi_index_builder *b);
 void lsmi_index_builder_fini(struct lsmi_index_builder *b);

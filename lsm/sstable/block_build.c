@@ -171,6 +171,8 @@ static struct base_slice key_of(const struct lsmi_block_builder *b, size_t parti
     return base_slice(b->bytes.data + p->key_at, p->key_len);
 }
 
+/* Returns true if the first 8 bytes of `pkey` can be derived from the rest in this form and the key
+ * ends with the two-byte terminator, so that those 10 bytes need not be stored. */
 static bool is_key_derivable(enum lsmi_keys_form form, struct base_slice pkey)
 {
     uint8_t first[8];
@@ -204,17 +206,18 @@ static inline size_t record_len(size_t suffix_len)
 
 /* The layout that lsmi_builder_finish() computes before it writes the block. */
 struct plan {
+    /* the values of each column; point into the builder's `numbers` */
     uint64_t *columns[LSMI_COLUMN_COUNT];
     enum lsmi_keys_form form;
-    size_t pkey_prefix;
-    size_t memory; /* unpacked size of the block */
+    size_t pkey_prefix; /* length of the common prefix of the partition keys */
+    size_t memory;      /* unpacked size of the block */
     /* first_flags, first_ts and first_bytes describe the first row; markers use its flags and
      * timestamp as column values. `mismatch` has the bits in which any row's first bytes differ
      * from first_bytes. `shortest` is the minimum row length after the header. */
     uint64_t first_flags, first_ts, first_bytes, mismatch, shortest;
     int64_t ts_least;
     size_t common_len; /* length of the prefix that all rows share after their headers */
-    bool at;           /* every row's ckey ends with AT */
+    bool at;           /* every row's ckey ends with BASE_KEY_AT, which can then be omitted */
 };
 
 /* Returns the first 8 bytes after a row's header, zero-padded. */
@@ -254,6 +257,8 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
     }
 }
 
+/* Computes the block's column values, shared prefixes and unpacked size, and encodes b->extras.
+ * Fails with NOMEM, or with LIMIT if the block is too large. */
 static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
 {
     size_t np = b->partition_count, nr = b->row_count;
@@ -306,6 +311,8 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
     return rc ? rc : plan->memory > BLOCK_LEN_MAX ? BASE_E_LIMIT : BASE_OK;
 }
 
+/* Writes a column of `n` numbers: the entry width, the minimum, and each number's difference from
+ * the minimum. Returns the end of the column. */
 static uint8_t *put_column(uint8_t *at, const uint64_t *numbers, size_t n)
 {
     uint64_t least = n ? numbers[0] : 0, greatest = least;
@@ -329,6 +336,8 @@ static uint8_t *put_raw(uint8_t *at, const uint8_t *data, size_t len)
     return at + len;
 }
 
+/* Writes all columns. First makes the timestamps relative to the minimum, and subtracts the header
+ * and the shared prefix from the body length of each row. */
 static uint8_t *put_columns(const struct lsmi_block_builder *b, const struct plan *plan,
                             uint8_t *at)
 {
@@ -344,6 +353,8 @@ static uint8_t *put_columns(const struct lsmi_block_builder *b, const struct pla
     return at;
 }
 
+/* Writes the five byte sections that follow the columns: partition keys, ckey prefixes, partition
+ * extras, ckey suffixes and bodies. */
 static uint8_t *put_runs(const struct lsmi_block_builder *b, const struct plan *plan, uint8_t *at)
 {
     size_t np = b->partition_count, cut = plan->form == LSMI_KEYS_WHOLE ? 0 : 8;
@@ -414,6 +425,7 @@ struct layout {
     bool wide;
 };
 
+/* Stores the offset of the next record as entry i of `offsets`. */
 static void put_offset(struct layout *l, uint8_t *offsets, size_t i)
 {
     size_t offset = (size_t)(l->at - l->block);
@@ -445,6 +457,7 @@ void lsmi_index_builder_fini(struct lsmi_index_builder *b)
     lsmi_index_builder_init(b);
 }
 
+/* Returns the length of the common prefix of the buffered separators. */
 static size_t index_prefix(const struct lsmi_index_builder *b)
 {
     if (b->count == 0)

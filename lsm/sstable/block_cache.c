@@ -35,7 +35,7 @@ struct shard {
     size_t slot_count; /* a power of two; the load factor is at most 5/8 */
     size_t entries, size_bytes;
     size_t hand;      /* next slot that the clock examines */
-    uint32_t *ghosts; /* hash fingerprints of recently rejected blocks, indexed by hash */
+    uint32_t *ghosts; /* GHOSTS hash fingerprints of recently rejected blocks, indexed by hash */
     uint64_t hits, misses;
 };
 
@@ -43,8 +43,8 @@ struct lsmi_cache {
     struct shard shards[SHARDS_MAX];
     uint32_t shard_count; /* a power of two */
     size_t size_bytes_max;
-    _Atomic int64_t charged;
-    _Atomic uint64_t next_file;
+    _Atomic int64_t charged;    /* bytes of other memory, from lsmi_cache_charge() */
+    _Atomic uint64_t next_file; /* next file number to assign */
 };
 
 static uint64_t hash_of(uint64_t file, uint64_t offset)
@@ -64,6 +64,7 @@ static struct lsmi_block *slot_block(const struct slot *slot)
     return (struct lsmi_block *)(slot->tagged & ~(uintptr_t)USED_MAX);
 }
 
+/* Returns the index of the slot at which probing for `hash` starts. */
 static size_t home_of(const struct shard *s, uint64_t hash)
 {
     return (hash >> 8) & (s->slot_count - 1);
@@ -139,9 +140,10 @@ static void evict_until_fits(struct shard *s, size_t limit, size_t wanted)
     }
 }
 
-/* Admission policy of a full shard. Returns true, and records the block, unless it was already
- * rejected recently. Otherwise reads over more data than the cache can hold would evict useful
- * blocks and pay for an eviction on every block. */
+/* Admission policy of a full shard: a block is admitted only when it is offered for the second
+ * time. Returns false if the block was rejected recently; otherwise records it and returns true.
+ * Without this policy, reads over more data than the cache can hold would evict useful blocks and
+ * pay for an eviction on every block. */
 static bool should_reject_block(struct shard *s, uint64_t hash)
 {
     uint32_t *ghost = &s->ghosts[hash >> 16 & (GHOSTS - 1)], mine = (uint32_t)(hash >> 32);
@@ -221,6 +223,8 @@ struct lsmi_block *lsmi_cache_find(struct lsmi_cache *cache, uint64_t file, uint
     return b;
 }
 
+/* Returns one shard's capacity in bytes. Charged memory reduces the total, but not below an eighth
+ * of the cache's size. */
 static size_t shard_limit(const struct lsmi_cache *cache)
 {
     int64_t charged = atomic_load_explicit(&cache->charged, memory_order_relaxed);

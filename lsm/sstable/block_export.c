@@ -1,6 +1,6 @@
-/* Export of raw data blocks for streaming (runs.h). A run is located through the index and read in
- * a single call. Only the checksums are verified here, so that corruption is detected by the store
- * that holds the block. */
+/* Export of raw data blocks for streaming (runs.h). A run is a sequence of contiguous data blocks.
+ * It is located through the index and read in a single call. Only the checksums are verified here,
+ * so that corruption is detected by the store that holds the block. */
 #include "base/type/key.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/cursor.h"
@@ -9,10 +9,12 @@
 
 /* The blocks collected for a run so far. */
 struct found {
-    uint64_t offset, len, count;
-    struct base_buf lens;
+    uint64_t offset, len, count; /* file offset, total bytes and number of the blocks */
+    struct base_buf lens;        /* each block's length as a varint */
 };
 
+/* The reason that a run ends: its size limit, the end of the token range, or the end of the
+ * file. */
 enum why { FULL, SPAN_ENDS, FILE_ENDS };
 
 /* Stores the first key of the cursor's current block in `key`. Seeking to it returns to that
@@ -46,8 +48,9 @@ static int seek(struct lsmi_sst_cursor *c, const struct lsmi_run_position *place
     return rc == BASE_OK ? lsmi_cursor_seek(c, err) : base_err_no_memory(err, "export");
 }
 
-/* Collects blocks into `run`, starting at the cursor, until the run is full, the file ends or a
- * block lies entirely after `span`. *why reports which. */
+/* Collects blocks into `run`, starting at the cursor and skipping blocks before the file offset
+ * `done`. Stops when the run is full, the file ends or a block lies entirely after `span`, and
+ * stores the reason in `why`. */
 static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_tokens *span, uint64_t done,
                           size_t size_max, struct found *run, enum why *why, struct base_err *err)
 {
@@ -89,6 +92,8 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_tokens *sp
     }
 }
 
+/* Appends the run's header and its blocks, as read from the file, to `out`. Returns CORRUPT if a
+ * checksum does not match. */
 static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *run,
                    struct base_buf *out, struct base_err *err)
 {
@@ -127,7 +132,8 @@ static int put_run(struct lsm_sstable *sst, uint64_t file, const struct found *r
     return BASE_OK;
 }
 
-/* Reads the span block by block, which reports the first corrupt block of the run. */
+/* Reads the token range again block by block, so that the cursor reports the run's first corrupt
+ * block to the SSTable's owner. */
 static void report_run(struct lsmi_sst_cursor *c, const struct lsm_tokens *span,
                        const struct found *run, struct base_err *err)
 {

@@ -1,4 +1,5 @@
-/* Import of another store's data blocks into a local SSTable (runs.h).
+/* Import of another store's data blocks into a local SSTable (runs.h). The blocks arrive in runs,
+ * which are sequences of blocks that are contiguous in the sender's file.
  *
  * Invariants:
  *  1. As with a local read, no part of a block is used until its checksum and structure have been
@@ -142,6 +143,7 @@ static int continue_partition(struct lsmi_runs_in *in, const struct lsmi_block *
     return rc;
 }
 
+/* Writes one verified block, either unchanged or row by row (invariant 2). */
 static int import_block(struct lsmi_runs_in *in, const struct lsmi_block *b,
                         const struct lsmi_frame *frame, struct lsmi_sst_writer *writer,
                         struct base_err *err)

@@ -9,7 +9,7 @@ struct base_deletion;
 struct lsmi_block_partition;
 
 enum {
-    LSMI_HEAD_LEN = 4,
+    LSMI_HEAD_LEN = 4, /* a key's head is its first bytes after the common prefix */
     LSMI_INDEX_HEADER_LEN = 20,
     LSMI_LEVELS_MAX = 8,    /* index levels */
     LSMI_PKEY_LEN_MIN = 10, /* token and terminator */
@@ -23,18 +23,26 @@ enum {
 enum {                              /* block flags */
        LSMI_BLOCK_WIDE = 0x01,      /* index: offsets are u32 */
        LSMI_BLOCK_CONTINUES = 0x02, /* the last partition continues in the next block */
-       LSMI_BLOCK_AT = 0x04,        /* every row's ckey ends with AT, which is omitted */
-       LSMI_BLOCK_KEYS = 0x18,      /* enum lsmi_keys_form */
+       /* Every row's clustering key (ckey) ends with the position byte BASE_KEY_AT, which is not
+        * stored. */
+       LSMI_BLOCK_AT = 0x04,
+       LSMI_BLOCK_KEYS = 0x18, /* mask of the bits that hold an enum lsmi_keys_form */
        LSMI_BLOCK_DATA_FLAGS = 0x1e,
 };
-enum { /* partition record flags */
-       LSMI_PARTITION_DELETION = 0x01,
-       LSMI_PARTITION_OPEN = 0x02,
-       LSMI_PARTITION_STATIC = 0x04,
-       LSMI_PARTITION_STATIC_ELSEWHERE = 0x08,
-       LSMI_PARTITION_CONTINUED = 0x10,
-       LSMI_PARTITION_MARKERS = 0x20,
-       LSMI_PARTITION_FLAGS = 0x3f,
+/* Flags of a partition record. They show that the partition:
+ *  - DELETION: has a partition tombstone;
+ *  - OPEN: has a range tombstone that is open before its first row;
+ *  - STATIC, STATIC_ELSEWHERE: has a static row in this or in an earlier block;
+ *  - CONTINUED: began in an earlier block;
+ *  - MARKERS: has range tombstone markers in this block. */
+enum {
+    LSMI_PARTITION_DELETION = 0x01,
+    LSMI_PARTITION_OPEN = 0x02,
+    LSMI_PARTITION_STATIC = 0x04,
+    LSMI_PARTITION_STATIC_ELSEWHERE = 0x08,
+    LSMI_PARTITION_CONTINUED = 0x10,
+    LSMI_PARTITION_MARKERS = 0x20,
+    LSMI_PARTITION_FLAGS = 0x3f,
 };
 enum { LSMI_MARKER_BEFORE = 0x01, LSMI_MARKER_AFTER = 0x02 };
 
@@ -47,10 +55,12 @@ enum lsmi_column_name {
     LSMI_COLUMN_EXTRA_LEN,  /* per partition: length of the flags and optional fields */
     LSMI_COLUMN_SUFFIX_LEN, /* per row: ckey suffix length × 2, plus 1 for a marker */
     LSMI_COLUMN_BODY_LEN,   /* per row: length of the row's or marker's body */
-    LSMI_COLUMN_FLAGS,
-    LSMI_COLUMN_TS, /* per row: timestamp minus the block's minimum */
+    LSMI_COLUMN_FLAGS,      /* per row: the flags byte of its header */
+    LSMI_COLUMN_TS,         /* per row: timestamp minus the block's minimum */
     LSMI_COLUMN_COUNT
 };
+/* A reader of one column. Each entry has `width` bytes, which `mask` selects from an 8-byte load,
+ * and is added to the column's minimum. */
 struct lsmi_column {
     const uint8_t *at; /* 8 bytes are readable at every entry */
     uint64_t least, mask;
@@ -73,9 +83,9 @@ BASE_MUST bool lsmi_key_derive(enum lsmi_keys_form form, struct base_slice escap
 /* Returns the length of the common prefix of `a` and `b`, at most `n`. */
 size_t lsmi_common_prefix(const uint8_t *a, const uint8_t *b, size_t n);
 
-/* Decode the body of a partition record (`extra`: it includes flags) and of a marker. Both check
- * everything and return false on malformed input, so they serve for validation as well as access.
- * out->row_end is not set. */
+/* Decode the body of a partition record and of a marker. `extra` specifies that the partition
+ * record has a flags byte and optional fields. Both functions check everything and return false on
+ * malformed input, so they serve for validation as well as access. out->row_end is not set. */
 BASE_MUST bool lsmi_partition_decode(struct base_slice body, bool extra,
                                      struct lsmi_block_partition *out);
 BASE_MUST bool lsmi_marker_decode(struct base_slice body, struct base_deletion *before,

@@ -15,13 +15,16 @@
 #include "lsm/sstable/block_layout.h"
 
 struct unpack {
+    /* from the header: the two counts, and the unpacked size in bytes */
     uint64_t partitions, rows, size;
-    int64_t ts_least;
+    int64_t ts_least; /* base of the timestamp column */
     uint8_t flags;
     enum lsmi_keys_form form;
     uint64_t common; /* prefix that all rows share after their headers */
     uint8_t common_len;
     struct lsmi_column columns[LSMI_COLUMN_COUNT];
+    /* The input: the read position in each run of bytes, the start of the bodies, and the end of
+     * the packed block. */
     const uint8_t *pkeys, *prefixes, *extras, *suffixes, *bodies, *bodies_begin, *end;
     /* The output: its start, the next record, its end including slack, and the arrays. */
     uint8_t *memory, *at, *limit, *heads, *row_heads, *offsets, *row_offsets;
@@ -44,6 +47,7 @@ size_t lsmi_common_prefix(const uint8_t *a, const uint8_t *b, size_t n)
 
 /* Derived keys. */
 
+/* Returns true if `s` contains a zero byte. Tests eight bytes at a time. */
 static inline bool has_zero(struct base_slice s)
 {
     const uint64_t ones = 0x0101010101010101, tops = ones << 7;
@@ -131,6 +135,8 @@ static bool sum_column(const struct lsmi_column *c, uint64_t count, uint64_t lim
     return greatest <= limit;
 }
 
+/* Parses the header and the columns and locates the runs of bytes. Returns false if the block is
+ * malformed. */
 static bool get_header(struct base_slice packed, struct unpack *u)
 {
     struct base_reader in = base_reader(packed);
@@ -315,8 +321,8 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
     return row == rows;
 }
 
-/* Writes a ckey suffix of `len` bytes: its head to `head` and the remainder to `at`. If `cut`, the
- * last byte is an AT that was not stored. */
+/* Writes a ckey suffix of `len` bytes: its first four bytes to `head` and the remainder to `at`. If
+ * `cut`, the last byte is a BASE_KEY_AT that was not stored. */
 static inline uint8_t *put_suffix(uint8_t *at, uint8_t *head, const uint8_t *from, size_t len,
                                   bool cut)
 {
@@ -395,6 +401,8 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
     return true;
 }
 
+/* Writes the row records of all partitions. Returns false unless they consume the input and fill
+ * the output exactly. */
 static bool put_all_rows(struct unpack *u)
 {
     const uint8_t *extras = u->extras;

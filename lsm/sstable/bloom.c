@@ -22,6 +22,7 @@ static inline uint64_t mix(int64_t token)
     return h ^ h >> 32;
 }
 
+/* Returns the 64-byte line that the hash selects. */
 static inline const uint8_t *line_of(const struct lsmi_bloom *bloom, uint64_t h)
 {
     return bloom->lines + ((h & UINT32_MAX) * bloom->line_count >> 32) * LSMI_BLOOM_LINE;
@@ -73,6 +74,7 @@ static void add_token(uint8_t *section, uint32_t line_count, int64_t token)
     }
 }
 
+/* Returns the bits per key that a blocked filter needs for this false positive rate. */
 static double bits_per_key(double fp_chance)
 {
     double ideal = -log2(fp_chance) * 1.442695;

@@ -27,10 +27,10 @@ void lsmi_bloom_prefetch(const struct lsmi_bloom *bloom, int64_t token);
  * buffer, it switches to a filter sized from `hint`. If fp_chance >= 1, there is no filter and the
  * section is empty. */
 struct lsmi_bloom_builder {
-    double fp_chance;
-    uint64_t hint; /* upper estimate of the number of tokens */
-    uint64_t count;
-    int64_t *tokens; /* buffered until `section` is allocated */
+    double fp_chance; /* target false positive rate */
+    uint64_t hint;    /* upper estimate of the number of tokens */
+    uint64_t count;   /* tokens added so far */
+    int64_t *tokens;  /* buffered until `section` is allocated */
     size_t token_cap;
     uint8_t *section;
     size_t section_len;

@@ -11,11 +11,11 @@
 #include "lsm/sstable/format.h"
 
 enum {
-    WINDOW_MIN = 64 * 1024,
+    WINDOW_MIN = 64 * 1024, /* read-ahead sizes in bytes */
     WINDOW_MAX = 256 * 1024,
-    RUN_TO_READ_AHEAD = 2,
-    RUN_TO_READ_FAR_AHEAD = 32,
-    SPARE_MAX = 64 * 1024,
+    RUN_TO_READ_AHEAD = 2,      /* consecutive blocks after which WINDOW_MIN is read ahead */
+    RUN_TO_READ_FAR_AHEAD = 32, /* consecutive blocks after which WINDOW_MAX is read ahead */
+    SPARE_MAX = 64 * 1024,      /* largest block that is kept for reuse */
     KEY_CAPACITY_MIN = 8192
 };
 

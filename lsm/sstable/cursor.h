@@ -11,12 +11,16 @@
 struct base_read;
 struct lsm_sstable;
 
+/* The cursor's position at one level of the block index. */
 struct lsmi_sst_step {
     struct lsmi_block *block; /* pinned, except the root, which the SSTable owns */
     uint32_t at;              /* index of the current child */
 };
 
+/* The iterator is before its first partition, inside a partition, or past its last one. */
 enum lsmi_sst_state { LSMI_SST_START, LSMI_SST_PARTITION, LSMI_SST_END };
+/* The iterator's next step in a clustering slice. ENTER seeks to its start, ROWS returns its rows,
+ * and LEAVE closes a range tombstone that is open at its end. NONE means that no slices remain. */
 enum lsmi_slice_phase { LSMI_SLICE_ENTER, LSMI_SLICE_ROWS, LSMI_SLICE_LEAVE, LSMI_SLICE_NONE };
 
 struct lsmi_sst_cursor {
@@ -30,18 +34,18 @@ struct lsmi_sst_cursor {
     struct lsmi_block *spare;                   /* unused block kept for reuse, or NULL */
     uint8_t *window;                            /* raw bytes read from the file */
     size_t window_cap, window_len;
-    uint64_t window_at;
+    uint64_t window_at;     /* file offset of `window` */
     struct base_buf target; /* the key to seek to */
 
     /* Iterator state, managed by source.c: */
-    const struct base_read *cmd;
-    int failed; /* the error that ended the source */
+    const struct base_read *cmd; /* the read command; borrowed */
+    int failed;                  /* the error that ended the source */
     enum lsmi_sst_state state;
     uint32_t part;                    /* index of the current partition in `data` */
     struct lsmi_block_partition head; /* its record in `data` */
-    struct base_buf pkey;
-    struct lsmi_block *static_block; /* holds the partition's static row; pinned */
-    size_t slice;                    /* index into the command's slices */
+    struct base_buf pkey;             /* token and key of the current partition */
+    struct lsmi_block *static_block;  /* holds the partition's static row; pinned */
+    size_t slice;                     /* index into the command's slices */
     enum lsmi_slice_phase phase;
     bool sought; /* `data` is the block that the index gives for the slice's start bound */
     /* In a forward read, the next row and one past the slice's last row in this block. In a
@@ -49,7 +53,7 @@ struct lsmi_sst_cursor {
     uint32_t row, stop;
     struct base_deletion open; /* range tombstone in effect at `row` */
     size_t prefix_len;         /* length of the prefix already in `ckey` */
-    uint8_t *ckey;             /* large enough for every block visited */
+    uint8_t *ckey; /* the current row's clustering key; large enough for every block visited */
     size_t ckey_cap;
     struct base_buf bound; /* ckey of a marker generated at a slice bound */
 };
@@ -86,9 +90,10 @@ BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *m
 /* Returns false if the next block (+1) certainly has no keys <= c->target, or the previous block
  * (-1) certainly has no keys >= c->target. */
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction);
-/* Returns the keys that the child at path[level - 1] can hold. */
+/* Returns the key range that the current child of path[level - 1] can hold. */
 struct base_key_range lsmi_cursor_get_keys(const struct lsmi_sst_cursor *c, uint32_t level);
-/* If rc is CORRUPT, reports that child to the SSTable's owner (lsmi_sst_report). Returns rc. */
+/* If `rc` is CORRUPT, reports the tokens of the current child of path[level - 1] as unreadable,
+ * through lsmi_sst_report(). Returns `rc`. */
 int lsmi_cursor_report(const struct lsmi_sst_cursor *c, uint32_t level, int rc,
                        struct base_err *err);
 /* Returns the data block to which `key` belongs, pinned, without moving the cursor. */

@@ -66,6 +66,7 @@ const char *lsmi_frame_unpack(const struct lsmi_frame *frame, uint8_t *out)
 static const uint8_t magic[8] = {'R', 'i', 'n', 'g', 'S', 'S', 'T', '\n'};
 enum { FOOTER_CHECKSUM_FROM_END = LSMI_FOOTER_TAIL + 8 };
 
+/* Returns the checksum of a footer whose checksum field is treated as zero. */
 static uint64_t footer_checksum(const uint8_t *footer, size_t len, uint64_t offset)
 {
     uint8_t copy[LSMI_FOOTER_LEN_MAX];
@@ -156,7 +157,7 @@ struct field {
     uint8_t tag; /* stored in the file; never reuse a tag */
     uint8_t type;
     bool counted; /* computed from the data; verification recomputes it */
-    uint16_t at;
+    uint16_t at;  /* offset of the member in struct lsm_sstable_info */
     const char *name;
 };
 #define FIELD(tag, type, counted, member)                                                          \
@@ -220,6 +221,7 @@ static struct base_slice field_value(const struct field *f, const struct lsm_sst
     return base_slice(scratch, (size_t)(base_put_varint(scratch, v) - scratch));
 }
 
+/* Decodes `value` into the field's member of `info`. Returns false if it is malformed. */
 static bool set_field(const struct field *f, struct lsm_sstable_info *info, struct base_slice value)
 {
     uint8_t *p = (uint8_t *)info + f->at;
@@ -335,6 +337,7 @@ void lsmi_count_begin(struct lsmi_count *c, struct lsm_sstable_info *info)
     info->token_max = info->ts_max = info->local_s_max = INT64_MIN;
 }
 
+/* Adds the accumulated row statistics to c->info and resets them. */
 static void fold_row_stats(struct lsmi_count *c)
 {
     struct lsm_sstable_info *info = c->info;

@@ -19,7 +19,8 @@ struct lsmi_sst_writer;
 
 /* Frames: format.c. */
 
-/* frame := payload, compressor u8, uncompressed size le32, checksum le64 */
+/* A frame is the checksummed unit in which a block or section is stored: the payload, then a
+ * trailer with the compressor (u8), the uncompressed size (le32) and the checksum (le64). */
 enum { LSMI_FRAME_TRAILER = 13 };
 
 struct lsmi_frame {
@@ -40,7 +41,7 @@ const char *lsmi_frame_unpack(const struct lsmi_frame *frame, uint8_t *out);
 /* Decodes the block in an opened frame and returns it with one reference. Level 0 is a data block.
  * May read past the payload into the trailer. Takes over *spare and reuses its memory if it is
  * large enough; `spare` may be NULL. Fails with NOMEM, or with CORRUPT and a description in
- * *wrong. */
+ * `wrong`. */
 BASE_MUST int lsmi_frame_block(const struct lsmi_frame *frame, uint32_t level,
                                struct lsmi_block **spare, struct lsmi_block **out,
                                const char **wrong);
@@ -50,7 +51,8 @@ BASE_MUST int lsmi_frame_block(const struct lsmi_frame *frame, uint32_t level,
 enum {
     LSMI_SST_VERSION = 2,
     LSMI_FOOTER_LEN = 96,
-    LSMI_FOOTER_TAIL = 16,
+    LSMI_FOOTER_TAIL = 16, /* the footer's last bytes: version, length and magic */
+    /* limit for the footers of later versions */
     LSMI_FOOTER_LEN_MAX = 4096
 };
 
@@ -94,7 +96,7 @@ const char *lsmi_metadata_difference(const struct lsm_sstable_info *a,
 struct lsmi_count {
     struct lsm_sstable_info *info;
     struct base_row_stats rows; /* added to `info` periodically, as its counters are u32 */
-    uint64_t partition_bytes;
+    uint64_t partition_bytes;   /* size of the current partition so far */
 };
 void lsmi_count_begin(struct lsmi_count *c, struct lsm_sstable_info *info);
 /* These two add to the statistics and return false if a row is malformed. */
@@ -134,11 +136,14 @@ struct lsmi_component {
 
 struct lsm_sstable {
     /* Set by the owner before the SSTable is shared; may be NULL. See lsmi_sst_report. */
+    /* first argument of `on_corrupt` */
     void (*on_corrupt)(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
                        struct base_err *err);
     void *owner;
-    _Atomic int health; /* set by the owner (enum lsmi_health); initially 0 */
-    _Atomic bool keep;  /* the owner sets the file aside before it salvages it */
+    _Atomic int health; /* the owner's record of known corruption (enum lsmi_health); initially 0 */
+    /* The owner must preserve the corrupt file before it rewrites the readable data into a new
+     * SSTable. */
+    _Atomic bool keep;
     _Atomic uint32_t refs;
     _Atomic bool removed; /* remove the file with the last reference */
     struct base_fs *fs;
@@ -150,7 +155,7 @@ struct lsm_sstable {
     struct lsm_sstable_info info;
     struct base_slice pkey_min, pkey_max; /* point into metadata_bytes */
     uint8_t *metadata_bytes;
-    struct lsmi_block *root;
+    struct lsmi_block *root;              /* root block of the index; always in memory */
     _Atomic(struct lsmi_filter *) filter; /* NULL until loaded */
     _Atomic uint64_t bloom_checks, bloom_false_positives;
     pthread_mutex_t components_lock;
@@ -167,19 +172,21 @@ struct lsm_sstable {
 BASE_MUST int lsmi_sst_open_corrupt(struct base_fs *fs, const char *path, struct lsm_sstable **out,
                                     struct base_err *metadata, struct base_err *root,
                                     struct base_err *err);
-/* Makes a stand-in for an SSTable that is missing or cannot be opened. Sources find nothing in it,
- * but a walk (salvage.h) searches the file for blocks. `known` gives id, table_id, host_id,
- * file_size, token_min and token_max.
- * Without `reads_file` the file counts as missing. */
+/* Creates a placeholder for an SSTable that is missing or cannot be opened. Ordinary reads find
+ * nothing in it, but salvage (salvage.h) searches the file for intact blocks. `known` gives id,
+ * table_id, host_id, file_size, token_min and token_max. If `reads_file` is false, the file is
+ * treated as missing. */
 BASE_MUST int lsmi_sst_open_stand_in(struct base_fs *fs, const char *path,
                                      const struct lsm_sstable_info *known, bool reads_file,
                                      struct lsm_sstable **out, struct base_err *err);
-/* Returns the salt of the SSTable with this table_id, host_id and id. */
+/* Returns the checksum seed of the SSTable with this table_id, host_id and id. */
 uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info);
-/* Notifies the owner that the tokens [first, last] cannot be read, or, with first > last, of a
- * fault that hides no data. `err` (may be NULL) holds the cause; the owner may add to its text. */
+/* Notifies the owner that the tokens [first, last] cannot be read. If first > last, the corruption
+ * affects no data, as with a corrupt Bloom filter. `err` (may be NULL) holds the cause; the owner
+ * may add to its text. */
 void lsmi_sst_report(struct lsm_sstable *sst, int64_t first, int64_t last, struct base_err *err);
-/* Reads exactly `len` bytes. A short file and an I/O error that repeats are CORRUPT. */
+/* Reads exactly `len` bytes, retrying once. Returns CORRUPT if the file is too short or an I/O
+ * error persists. `section` names the part of the file in error messages. */
 BASE_MUST int lsmi_sst_read(struct lsm_sstable *sst, const char *section, uint64_t offset,
                             void *buf, size_t len, struct base_err *err);
 /* Returns CORRUPT with the message "sstable <path>: <section> at offset <offset>: <what>". */

@@ -76,6 +76,7 @@ static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare
     return rc;
 }
 
+/* Decompresses and validates an index block, which must be of the given level. */
 static int unpack_index(const struct lsmi_frame *frame, uint32_t level, struct lsmi_block **spare,
                         struct lsmi_block **out, const char **wrong)
 {
@@ -270,6 +271,7 @@ static struct lsm_sstable *sst_new(struct base_fs *fs, const char *path)
     return sst;
 }
 
+/* Allocates an SSTable, opens its file and reads only the footer. */
 static int open_footer(struct base_fs *fs, const char *path, struct lsm_sstable **out,
                        struct base_err *err)
 {

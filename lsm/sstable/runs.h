@@ -1,6 +1,6 @@
 /* Block-level SSTable streaming. A run is a sequence of contiguous data blocks that is sent to
- * another store exactly as it is stored. Runs are sent in pieces, whose format is specified in
- * docs/formats/messages.md. */
+ * another store exactly as it is stored. A piece is a message payload that holds runs; its format
+ * is specified in docs/formats/messages.md. */
 #ifndef LSM_SSTABLE_RUNS_H
 #define LSM_SSTABLE_RUNS_H
 
@@ -18,8 +18,8 @@ struct lsmi_sst_writer;
 /* The position at which the next run begins. To start at the beginning of the SSTable, zero all
  * fields except `key`, which points to a buffer that the caller owns. */
 struct lsmi_run_position {
-    size_t span;          /* index of the token range; their count when finished */
-    uint64_t upto;        /* blocks before this file offset are exported */
+    size_t span;          /* index of the current token range; the number of ranges when finished */
+    uint64_t upto;        /* blocks before this file offset have been exported */
     struct base_buf *key; /* first key of the next block; empty at the start of a range */
 };
 /* Appends to `out` runs of the blocks that may contain partitions in `tokens` (sorted, disjoint),
@@ -41,17 +41,20 @@ uint64_t lsmi_runs_size(const struct lsm_sstable *sst, const struct lsm_tokens *
 struct lsmi_runs_in {
     const struct lsm_tokens *tokens; /* ranges to import; those already passed are dropped */
     size_t count;
-    struct lsmi_block *spare;
-    struct base_buf pkey; /* the most recent partition */
-    bool skips;           /* that partition is outside the ranges */
-    uint8_t *ckey;
+    struct lsmi_block *spare; /* block kept for reuse, or NULL */
+    struct base_buf pkey;     /* the most recent partition */
+    bool skips;               /* that partition is outside the ranges */
+    uint8_t *ckey;            /* scratch for one clustering key */
     size_t ckey_cap;
 };
 void lsmi_runs_in_init(struct lsmi_runs_in *in, const struct lsm_tokens *tokens, size_t count);
 void lsmi_runs_in_fini(struct lsmi_runs_in *in);
+/* A received run of `count` blocks. The slices borrow from the piece. */
 struct lsmi_run {
+    /* `file` identifies the sender's SSTable. `salt` is its checksum seed and `offset` the first
+     * block's position in it; both are needed to verify the checksums. */
     uint64_t file, salt, offset, count;
-    struct base_slice lens, frames;
+    struct base_slice lens, frames; /* each block's length as a varint, and the blocks as stored */
 };
 /* Decodes the next run of a piece. Fails with CORRUPT, or with VERSION if the sender's SSTable
  * format differs from ours. */

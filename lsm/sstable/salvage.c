@@ -1,5 +1,7 @@
-/* Salvage of a corrupt SSTable (salvage.h): the walk over its readable blocks, and a source of rows
- * on top of it.
+/* Salvage of a corrupt SSTable (salvage.h). A walk iterates over the readable data blocks and
+ * reports the key ranges of the others to a callback (the sink). A source (partition iterator) on
+ * top of the walk returns their rows. Where the index is unreadable, the walk scans the file for
+ * frames, that is, stored blocks with their checksum trailers.
  *
  * Invariant: each byte of the data section before walk->offset belongs to a block that was returned
  * or to a range that was reported to the sink. Data blocks are contiguous, so bytes that the index
@@ -16,7 +18,7 @@ enum {
     STARTS_MAX = 32,           /* recent candidate offsets for the start of a frame */
     FRAME_SIZE_MAX = 1 << 28,  /* larger blocks are only found through the index */
     SMALL_FRAME_MAX = 1 << 16, /* longer candidates are charged to the search's budget */
-    SEARCH_BUDGET = 1 << 30,   /* bytes; keeps the search of a file of noise linear */
+    SEARCH_BUDGET = 1 << 30,   /* bytes; bounds the checksum work in a file of random data */
 };
 
 int lsmi_walk_init(struct lsmi_walk *walk, struct lsm_sstable *sst, struct lsmi_loss_sink sink,
@@ -80,7 +82,8 @@ static void load_chunk(struct lsmi_walk *walk, uint64_t offset)
     walk->chunk_len = CHUNK_SIZE;
 }
 
-/* Returns the bytes of a trailer at `offset`, or NULL if the file ends before it does. */
+/* Returns the bytes at `offset` that would form a frame trailer, or NULL if the file is too
+ * short. */
 static const uint8_t *get_trailer(struct lsmi_walk *walk, uint64_t offset)
 {
     if (offset < walk->chunk_at || offset + LSMI_FRAME_TRAILER > walk->chunk_at + walk->chunk_len)
@@ -89,7 +92,8 @@ static const uint8_t *get_trailer(struct lsmi_walk *walk, uint64_t offset)
     return at + LSMI_FRAME_TRAILER <= walk->chunk_len ? walk->chunk + at : NULL;
 }
 
-/* Tests whether [start, end) is a frame that holds a data block or a leaf of the index. */
+/* Sets *out if [start, end) is a frame that holds a data block or a leaf of the index. Skips a
+ * large candidate that exceeds *budget. */
 static int try_frame(struct lsmi_walk *walk, uint64_t start, uint64_t end, bool compressed,
                      uint64_t *budget, struct lsmi_block **out, struct base_err *err)
 {
@@ -174,7 +178,9 @@ static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
 
 /* The walk along the index. */
 
-/* Processes the next child of the current index block. */
+/* Processes the next child of the current index block: descends into an index block, returns a data
+ * block in *out, or reports an unreadable data block as lost. If `searches`, first scans any bytes
+ * before the child that the index did not account for. */
 static int visit_child(struct lsmi_walk *walk, bool searches, struct lsmi_block **out,
                        struct base_err *err)
 {
@@ -247,6 +253,7 @@ struct salvage {
     struct base_buf ckey; /* of the last item */
 };
 
+/* Makes the block that was read ahead the current block, and reads the next one. */
 static int advance_block(struct salvage *s, struct base_err *err)
 {
     uint64_t losses = s->walk->losses;
@@ -260,6 +267,7 @@ static int advance_block(struct salvage *s, struct base_err *err)
     return rc;
 }
 
+/* Positions the source at the first row of partition `part` of the current block. */
 static int enter_part(struct salvage *s, uint32_t part, struct base_err *err)
 {
     s->part = part;
@@ -282,7 +290,8 @@ static struct base_item make_marker(struct salvage *s, uint8_t position, struct 
     return item;
 }
 
-/* Reports the keys between the current item and a gap, which a shortened tombstone covered. */
+/* Reports the keys between the current item and `gap` as lost, because a range tombstone that
+ * covered them has been shortened. */
 static int report_uncovered(struct salvage *s, struct base_key_range gap, struct base_err *err)
 {
     const struct base_key_bound key =
@@ -291,7 +300,9 @@ static int report_uncovered(struct salvage *s, struct base_key_range gap, struct
     return s->walk->sink.lost(s->walk->sink.ctx, &gap, &s->walk->fault, err);
 }
 
-/* Takes the next row or marker of the current block. A marker may have become redundant. */
+/* Returns the next row or marker of the current block, adjusting range tombstones so that none
+ * extends into a gap. A marker may then have equal deletions on both sides, and the caller skips
+ * it. */
 static int take_item(struct salvage *s, bool gap_follows, struct base_item *out,
                      struct base_err *err)
 {

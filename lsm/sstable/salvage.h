@@ -1,6 +1,6 @@
-/* Reading an SSTable that may be corrupt: every readable data block, and the key ranges of the
- * others. Used to check files and to rewrite them (Cassandra: Verifier, Scrubber). Not
- * thread-safe. */
+/* Salvage of an SSTable that may be corrupt. Returns every readable data block and reports the key
+ * ranges of the unreadable ones. Used to check files and to rewrite them (Cassandra: Verifier,
+ * Scrubber). Not thread-safe. */
 #ifndef LSM_SSTABLE_SALVAGE_H
 #define LSM_SSTABLE_SALVAGE_H
 
@@ -15,17 +15,20 @@ struct lsmi_loss_sink {
     void *ctx;
 };
 
-/* A walk over the data blocks in file order. It follows the index, and searches for frames where
- * the index is unreadable. It bypasses the block cache for data blocks. */
+/* An iterator over the data blocks in file order. It follows the index. Where the index is
+ * unreadable, it scans the file for frames (stored blocks with a valid checksum). It bypasses the
+ * block cache for data blocks. */
 struct lsmi_walk {
     struct lsmi_loss_sink sink;
-    /* Blocks outside these tokens are skipped. Initially all tokens; a walk that is narrowed before
-     * its first step does not search for frames. */
+    /* Blocks outside the tokens [first, last] are skipped. Initially this is all tokens. If the
+     * caller narrows the range before the first lsmi_walk_next(), the walk does not scan for
+     * frames. */
     int64_t first, last;
     uint64_t offset;            /* the data before it has been returned or reported as lost */
     uint64_t losses;            /* the number of ranges reported */
-    struct base_key_range lost; /* the most recent one */
-    struct base_err fault;      /* the most recent unreadable block of any kind; code 0: none */
+    struct base_key_range lost; /* the range reported last */
+    /* the error of the last unreadable data or index block; its code is 0 if there was none */
+    struct base_err fault;
     /* Private: */
     struct lsmi_sst_cursor *cursor;
     uint32_t level; /* level of the current index block; above the root when finished */
@@ -35,7 +38,7 @@ struct lsmi_walk {
     uint64_t chunk_at;
     size_t chunk_len;
 };
-/* Takes a reference to `sst`. NOMEM. */
+/* Starts a walk and takes a reference to `sst`. Fails with NOMEM. */
 BASE_MUST int lsmi_walk_init(struct lsmi_walk *walk, struct lsm_sstable *sst,
                              struct lsmi_loss_sink sink, struct base_err *err);
 void lsmi_walk_fini(struct lsmi_walk *walk); /* safe on a zeroed struct or after a failed init */

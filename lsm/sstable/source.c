@@ -130,6 +130,7 @@ static const struct base_range *slice_of(const struct lsmi_sst_cursor *c)
     return &c->cmd->slices.ranges[c->slice];
 }
 
+/* Advances to the next slice in reading order, if there is one. */
 static void next_slice(struct lsmi_sst_cursor *c)
 {
     c->phase = LSMI_SLICE_ENTER;
@@ -158,6 +159,7 @@ static int bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool
     return BASE_OK;
 }
 
+/* Sets c->stop to the row of the current block at which the slice ends in reading order. */
 static void set_stop(struct lsmi_sst_cursor *c)
 {
     const struct base_range *slice = slice_of(c);
@@ -302,6 +304,7 @@ static bool track_marker(struct lsmi_sst_cursor *c, struct base_item *item)
     return true;
 }
 
+/* Returns the next row or marker of the current partition, or BASE_ITEM_END. */
 static int source_next(struct base_source *src, struct base_item *out, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = self(src)->cursor;
@@ -437,8 +440,8 @@ static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err
     return BASE_OK;
 }
 
-/* Tests by the index whether the next block can hold tokens of the command. A scan that ends before
- * a corrupt block must not read it. */
+/* Returns true if, according to the index, the next block can hold tokens of the command. A scan
+ * that ends before a corrupt block must not read it. */
 static bool range_continues(const struct lsmi_sst_cursor *c)
 {
     for (uint32_t level = 1; level <= c->sst->footer.levels; level++) {
@@ -449,6 +452,8 @@ static bool range_continues(const struct lsmi_sst_cursor *c)
     return false;
 }
 
+/* Opens the next partition of a token range scan, skipping the rest of the current one. Sets the
+ * state to LSMI_SST_END if there is none. */
 static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
                          struct base_err *err)
 {
@@ -492,6 +497,7 @@ static int next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
     return rc;
 }
 
+/* Opens the next partition. At the end, out->pkey is empty. */
 static int source_partition(struct base_source *src, struct base_partition *out,
                             struct base_err *err)
 {

@@ -29,7 +29,8 @@ struct lsm_sstable_info { /* see "Metadata" in docs/formats/sstable.md */
     uint64_t id, file_size, data_bytes_uncompressed, partition_count, row_count, cell_count,
         tombstone_count, marker_count;
     uint64_t block_count, index_bytes, filter_bytes;
-    /* local_s_min and local_s_max cover tombstones and expiring data. */
+    /* ts_min and ts_max bound the write timestamps. local_s_min and local_s_max bound the local
+     * times, in seconds, of tombstones and expiring data. */
     int64_t token_min, token_max, ts_min, ts_max, local_s_min, local_s_max;
     int32_t ttl_max;
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */
@@ -63,8 +64,8 @@ struct lsmi_sst_params {
     uint64_t partition_count_hint;
     /* Bypass the page cache (BASE_OPEN_DIRECT). For large output that will not be read soon. */
     bool direct;
-    bool streams; /* start writeback before the file is complete (BASE_OPEN_STREAM) */
-    uint32_t level;
+    bool streams;   /* start writeback before the file is complete (BASE_OPEN_STREAM) */
+    uint32_t level; /* compaction level */
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */
     int64_t repaired_at_ms;
     struct base_uuid pending_repair;

@@ -12,18 +12,19 @@ struct verify {
     struct lsm_sstable *sst;
     struct lsmi_sst_cursor *cursor;
     const struct lsm_wait *wait;
-    struct lsm_sstable_info found;
-    struct lsmi_count count;
+    struct lsm_sstable_info found; /* statistics recomputed from the data */
+    struct lsmi_count count;       /* accumulates `found` */
     struct lsmi_filter *filter;
     uint64_t data_end;                     /* end of the data blocks seen so far */
     uint64_t index_begin[LSMI_LEVELS_MAX]; /* offset of each level's first block */
-    uint64_t index_end[LSMI_LEVELS_MAX];
+    uint64_t index_end[LSMI_LEVELS_MAX];   /* end of the last block seen at each level */
     bool index_seen[LSMI_LEVELS_MAX];
-    /* pkey and ckey of the last entry seen; `ckey` is empty until the partition's first item. */
+    /* pkey and ckey of the last entry seen; `ckey` is empty until the partition's first item. `key`
+     * holds the key that is being checked. */
     struct base_buf pkey, ckey, key;
-    bool continues; /* the previous block's last partition continues */
-    struct base_deletion deletion, open;
-    struct base_slice static_row; /* points into static_buf */
+    bool continues;                      /* the previous block's last partition continues */
+    struct base_deletion deletion, open; /* the partition tombstone, and the open range tombstone */
+    struct base_slice static_row;        /* points into static_buf */
     struct base_buf static_buf;
 };
 
@@ -156,6 +157,7 @@ static int check_continued(struct verify *v, const struct lsmi_block_partition *
                : fail_corrupt_block(v, "continued partition has no rows", err);
 }
 
+/* Ends the previous partition, checks the one whose key is in v->key, and makes it current. */
 static int check_new_partition(struct verify *v, const struct lsmi_block_partition *head,
                                struct base_err *err)
 {
@@ -253,6 +255,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
 
 /* Traversal. */
 
+/* Checks every data block in file order, and each index block when the cursor enters it. */
 static int walk(struct verify *v, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = v->cursor;

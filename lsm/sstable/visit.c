@@ -105,6 +105,7 @@ static bool is_index(const struct lsm_sstable *sst)
     return found;
 }
 
+/* Reads the Bloom filter and stores its probe count and its fraction of set bits in `section`. */
 static int visit_filter(const struct visit *v, struct lsm_sstable_section *section,
                         struct base_err *err)
 {

@@ -22,17 +22,19 @@
 enum {
     CHUNK_SIZE = 256 * 1024,
     CHUNK_ALIGN = 4096,
-    LEAF_SIZE = 4096,
-    INNER_SIZE = 64 * 1024,
+    LEAF_SIZE = 4096,       /* target size of an index block that points to data blocks */
+    INNER_SIZE = 64 * 1024, /* target size of any other index block */
     INNER_ENTRIES_MIN = 8
 };
 
+/* One level of the index while it is held in memory. */
 struct level {
     struct lsmi_index_builder open; /* the block being built */
     struct base_buf bytes;          /* finished blocks, not yet framed */
     struct block_note *notes;       /* one per finished block */
     size_t count, cap;
 };
+/* The location of a finished index block. */
 struct block_note {
     size_t at; /* offset of the block in `bytes`; it ends where the next begins */
     size_t separator_at, separator_len; /* its first separator, in `separators` */
@@ -46,7 +48,7 @@ struct lsmi_sst_writer {
     uint32_t block_size;
     struct lsmi_footer footer;
     struct lsm_sstable_info info;
-    struct lsmi_count count;
+    struct lsmi_count count; /* accumulates the statistics in `info` */
     struct lsmi_bloom_builder bloom;
 
     uint8_t *chunk; /* write buffer of CHUNK_SIZE bytes */
@@ -60,13 +62,13 @@ struct lsmi_sst_writer {
     /* The current partition. */
     bool in_partition, partition_begun;     /* begun: it is in the builder or the file */
     struct base_buf pkey, static_row, ckey; /* `ckey` is that of the last item */
-    struct base_deletion deletion, open;
-    struct base_buf pkey_min, key; /* `key` is scratch */
-    bool expects_continuation;     /* the partition must continue after a copied block */
-    struct base_buf row_keys[2];   /* current and previous ckey of a copied block */
+    struct base_deletion deletion, open; /* the partition tombstone, and the open range tombstone */
+    struct base_buf pkey_min, key;       /* `key` is scratch */
+    bool expects_continuation;           /* the partition must continue after a copied block */
+    struct base_buf row_keys[2];         /* current and previous ckey of a copied block */
 
-    struct level *levels; /* LSMI_LEVELS_MAX entries */
-    struct base_buf separators;
+    struct level *levels;       /* LSMI_LEVELS_MAX entries */
+    struct base_buf separators; /* first separators of the finished index blocks */
 };
 
 static int fail(struct lsmi_sst_writer *w, int rc, const char *what, struct base_err *err)
@@ -85,6 +87,7 @@ static int write_chunk(struct lsmi_sst_writer *w, struct base_err *err)
     return rc ? base_err_wrap(err, rc, "write sstable %s", w->path) : BASE_OK;
 }
 
+/* Appends `bytes` to the file through the write buffer. */
 static int append(struct lsmi_sst_writer *w, struct base_slice bytes, struct base_err *err)
 {
     while (bytes.len) {
@@ -249,6 +252,7 @@ static void shorten_separator(struct lsmi_sst_writer *w)
         w->key.len = same + 1;
 }
 
+/* Sets w->last_key to the last pkey and ckey of the block about to be written. */
 static int note_last_key(struct lsmi_sst_writer *w)
 {
     const struct lsmi_block_builder *b = &w->block;
@@ -262,6 +266,8 @@ static int note_last_key(struct lsmi_sst_writer *w)
     return rc;
 }
 
+/* Writes the buffered data block, if it is not empty, and adds it to the index. `continues`
+ * specifies that its last partition continues in the next block. */
 static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_err *err)
 {
     if (lsmi_builder_empty(&w->block))
@@ -339,6 +345,8 @@ static int begin_partition(struct lsmi_sst_writer *w, size_t item_size, struct b
     return BASE_OK;
 }
 
+/* Checks that the current partition is complete. Adds it to the block now if it has only a static
+ * row or a tombstone. */
 static int end_partition(struct lsmi_sst_writer *w, struct base_err *err)
 {
     if (!w->in_partition)

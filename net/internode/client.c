@@ -1,4 +1,5 @@
-/* Outbound side of internode messaging: queues per peer and lane, the handshake, and batching.
+/* Outbound side of internode messaging: queues per peer and lane (connection type), the handshake
+ * ("hello"), and batching.
  *
  * At the end of a loop iteration, each lane's queue is sent as one POST. The exception is a queue
  * below gather_bytes whose lane started a POST less than GATHER_NS ago; it waits until that POST
@@ -6,12 +7,12 @@
  * immediately, and a slow reply delays other messages by at most GATHER_NS.
  *
  * Invariants:
- * 1. A request is either in its lane's queue or in one POST in flight. The code that removes it
- *    calls on_undelivered if it definitely did not arrive, and on_unanswered if it may have arrived
- *    but got no reply.
- * 2. A peer has a session, a handshake in progress, or nothing in flight.
- * 3. Callbacks invoked from within libcurl's callbacks (on_reply) may send, because sending only
- *    queues. */
+ *  1. A request is either in its lane's queue or in one POST in flight. The code that removes it
+ *     calls on_undelivered if it definitely did not arrive, and on_unanswered if it may have
+ *     arrived but got no reply.
+ *  2. A peer has a session, a handshake in progress, or nothing in flight.
+ *  3. Callbacks invoked from within libcurl's callbacks (on_reply) may send, because sending only
+ *     queues. */
 #include "net/internode/internode_private.h"
 
 #include <stdio.h>
@@ -94,6 +95,7 @@ void neti_lane_unanswered(struct neti_lane *lane, struct neti_queued *q)
         internode->config.on_unanswered(internode->config.ctx, id);
 }
 
+/* Frees the queued requests whose deadline has passed, without calling any callback. */
 static void drop_expired(struct neti_lane *lane, uint64_t now_ns)
 {
     struct neti_queue kept;
@@ -162,6 +164,7 @@ static size_t on_hello_body(char *data, size_t one, size_t len, void *ctx)
     return base_buf_put(&peer->response_body, data, len) == BASE_OK ? len : 0;
 }
 
+/* Logs and records a failed handshake, and reports the queued requests as undelivered. */
 static void hello_failed(struct neti_peer *peer, const struct base_err *err)
 {
     base_logf(peer->internode->config.log, peer->failed ? BASE_LOG_DEBUG : BASE_LOG_WARN,
@@ -311,6 +314,8 @@ static bool flush_lane(struct neti_lane *lane, uint64_t now_ns, uint64_t *wait_n
     return sent;
 }
 
+/* Starts a handshake or sends the POSTs that are due, and returns true if it attempted either.
+ * Lowers *wait_ns as flush_lane() does. */
 static bool flush_peer(struct neti_peer *peer, uint64_t now_ns, uint64_t *wait_ns)
 {
     bool waiting = false, sent = false;
@@ -501,6 +506,7 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
     return peer->hello_url && peer->messages_url ? BASE_OK : BASE_E_NOMEM;
 }
 
+/* Returns the peer with this address, creating it if necessary. Fails with NOMEM or INVALID. */
 static int find_peer(struct net_internode *internode, struct base_slice address,
                      struct neti_peer **out)
 {

@@ -19,6 +19,7 @@
 
 enum { ITEM_TIMES = 1, ITEM_ENTRY_HASH = 2, ITEM_MUST = 0x80, TIMES_LEN = 16, ENTRY_HASH_LEN = 4 };
 
+/* Returns the checksum of a frame whose items and body have `len` bytes in total. */
 static uint64_t checksum(const uint8_t *header, size_t len)
 {
     return base_checksum_seeded(header + NETI_FRAME_HEADER, len,

@@ -63,6 +63,7 @@ void net_internode_config_init(struct net_internode_config *config)
     };
 }
 
+/* Replaces *string, unless it is NULL, with a copy that *owned owns. */
 static int copy_string(const char **string, char **owned)
 {
     if (!*string)
@@ -72,6 +73,7 @@ static int copy_string(const char **string, char **owned)
     return *owned ? BASE_OK : BASE_E_NOMEM;
 }
 
+/* Replaces *bytes with a copy that is stored in `owned`. */
 static int copy_bytes(struct base_slice *bytes, struct base_buf *owned)
 {
     base_buf_reset(owned);

@@ -37,7 +37,7 @@ struct net_internode;
  * net_internode_drop(). */
 struct net_inbound {
     struct base_message message;
-    int lane;
+    int lane; /* the connection type on which it arrived */
 };
 
 struct net_internode_config {
@@ -45,7 +45,7 @@ struct net_internode_config {
     struct base_random *random;
     struct base_log *log; /* may be NULL */
     struct base_uuid host_id;
-    uint32_t generation;
+    uint32_t generation; /* the number of times that this node has started */
     /* Supported message versions. A peer with no version in common is rejected with an error that
      * names it. */
     struct base_versions versions;
@@ -132,8 +132,12 @@ size_t net_internode_body_limit(const struct net_internode *internode,
                                 const struct net_http_request *request, struct base_slice so_far);
 
 struct net_internode_stats {
+    /* Cumulative counters. `hellos` counts handshakes sent and received, `refused` invalid or
+     * unauthenticated requests and responses, `overloaded` rejections for lack of capacity, and
+     * `expired` messages dropped at their deadline. */
     uint64_t posts_sent, frames_sent, frames_received, bytes_sent, bytes_received, hellos, refused,
         undelivered, overloaded, expired;
+    /* current size of the outbound queues and inbound POSTs */
     uint64_t queued_bytes, inbound_bytes;
 };
 /* Ends all inbound sessions, for use after a secret has been revoked. The peers then repeat the

@@ -1,5 +1,9 @@
 /* Internal declarations of net/internode/: sessions, POST bodies and response chunks, peers, and
- * inbound POSTs. */
+ * inbound POSTs.
+ *
+ * A hello is the handshake that establishes a session, which holds the MAC keys of two nodes. A
+ * lane is a connection type; each lane of a peer has its own queue and POSTs. A POST's body holds
+ * frames (encoded messages), and its response holds chunks of reply frames. */
 #ifndef NET_INTERNODE_INTERNODE_PRIVATE_H
 #define NET_INTERNODE_INTERNODE_PRIVATE_H
 
@@ -26,7 +30,7 @@ enum {
     NETI_WINDOW = 8192,     /* how far the sequence numbers of a lane may be reordered */
     NETI_HELLO_SIZE_MAX = 1024,
     NETI_PEERS_KEPT = 64,     /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
-    NETI_SESSIONS_MAX = 1024, /* proven sessions */
+    NETI_SESSIONS_MAX = 1024, /* limit on sessions whose client has proven that it has the key */
     NETI_SESSIONS_UNPROVEN_MAX = 256,
 };
 #define NETI_SESSION_IDLE_NS 600000000000u /* 10 minutes */
@@ -34,8 +38,12 @@ enum {
 #define NETI_WARN_INTERVAL_NS 1000000000u /* misbehaving peers are logged at most once a second */
 #define NETI_NO_DEADLINE_MS 10000u        /* timeout of a request whose timeout_ms is 0 */
 
+/* Flags of a POST body: its payload is compressed; the sender wants compressed replies. */
 enum neti_body_flag { NETI_BODY_LZ4 = 0x01, NETI_BODY_WANTS_LZ4 = 0x02 };
+/* Flags of a response chunk: its payload is compressed; it is the last chunk; the POST was rejected
+ * without dispatching any message. */
 enum neti_chunk_flag { NETI_CHUNK_LZ4 = 0x01, NETI_CHUNK_END = 0x02, NETI_CHUNK_REFUSED = 0x04 };
+/* The type of credential that authenticates a handshake. */
 enum neti_kind { NETI_KIND_SECRET = 1, NETI_KIND_TOKEN = 2, NETI_KIND_CERTIFICATE = 3 };
 
 /* peer_session.c. */
@@ -67,11 +75,11 @@ struct neti_session {
     uint64_t sequence[NET_INTERNODE_LANES];
     /* Server side: */
     struct neti_window *windows[NET_INTERNODE_LANES];
-    bool proven; /* a body with a valid MAC has arrived, so the client has the key */
-    uint64_t used_ns;
+    bool proven;      /* a body with a valid MAC has arrived, so the client has the key */
+    uint64_t used_ns; /* time of the last use, for expiry */
     struct base_hash_entry by_id;
     TAILQ_ENTRY(neti_session) lru_link;
-    struct neti_sessions *table;
+    struct neti_sessions *table; /* the table that contains the session, or NULL */
 };
 void neti_session_release(struct neti_session *session); /* accepts NULL */
 
@@ -113,6 +121,7 @@ BASE_MUST int neti_hello_respond(struct neti_sessions *sessions,
 /* Expires idle proven sessions, then returns the session with this id, or NULL. */
 struct neti_session *neti_sessions_find(struct neti_sessions *sessions,
                                         const uint8_t id[NETI_SESSION_ID_LEN], uint64_t now_ns);
+/* Returns true if a session has this id. Expires nothing. */
 bool neti_sessions_known(const struct neti_sessions *sessions,
                          const uint8_t id[NETI_SESSION_ID_LEN]);
 /* Marks the session as proven and recently used, after a body with a valid MAC has arrived. */
@@ -122,8 +131,8 @@ void neti_session_mark_used(struct neti_session *session, uint64_t now_ns);
 
 struct neti_body {
     int lane;
-    unsigned flags;
-    size_t raw_size;
+    unsigned flags;  /* enum neti_body_flag */
+    size_t raw_size; /* uncompressed size of the payload */
     uint8_t session_id[NETI_SESSION_ID_LEN];
     uint64_t sequence;
     struct base_slice payload; /* possibly compressed */
@@ -145,8 +154,8 @@ BASE_MUST int neti_payload_open(struct base_slice payload, bool lz4, size_t raw_
                                 struct base_err *err);
 
 struct neti_chunk {
-    unsigned flags;
-    size_t raw_size;
+    unsigned flags;  /* enum neti_chunk_flag */
+    size_t raw_size; /* uncompressed size of the payload */
     struct base_slice payload;
 };
 /* Like neti_body_seal(), for a response chunk that starts with NETI_CHUNK_HEADER reserved bytes. */
@@ -163,7 +172,7 @@ BASE_MUST int neti_chunk_get(struct base_reader *in, struct neti_session *sessio
 /* An outbound request, either queued or in a POST in flight. */
 struct neti_queued {
     struct neti_queued *next;
-    struct base_uuid to;
+    struct base_uuid to; /* expected host id of the peer; zero accepts any */
     uint64_t deadline_ns;
     bool again; /* already requeued once after a "no session" response */
     struct base_message message;
@@ -180,33 +189,35 @@ struct neti_lane;
 struct neti_post {
     struct neti_transfer transfer;
     struct neti_lane *lane;
-    struct neti_queue frames;
+    struct neti_queue frames; /* the requests that it carries */
     struct base_buf body;
     struct neti_session *session;
     uint64_t sequence, started_ns;
     /* Response state: */
-    struct base_buf in; /* bytes of an incomplete chunk */
-    uint32_t chunk_number;
+    struct base_buf in;    /* bytes of an incomplete chunk */
+    uint32_t chunk_number; /* number of the next expected chunk */
     /* Respectively: the last chunk arrived, the peer sent an authenticated 503, and the response
      * was invalid. */
     bool ended, refused, bad;
-    size_t awaited; /* requests that still expect a reply */
-    char message[CURL_ERROR_SIZE];
+    size_t awaited;                 /* requests that still expect a reply */
+    char message[CURL_ERROR_SIZE];  /* libcurl's error buffer */
     struct neti_post *next, **prev; /* list of POSTs in flight, newest first */
 };
 
+/* The outbound state of one connection type of a peer. */
 struct neti_lane {
     struct neti_peer *peer;
     int number;
     struct neti_queue queue;
     size_t queue_bytes;
     uint64_t queue_count;
-    struct neti_post *flying;
-    struct neti_post *idle; /* pooled POSTs, linked by `next` */
+    struct neti_post *flying; /* POSTs in flight, newest first */
+    struct neti_post *idle;   /* pooled POSTs, linked by `next` */
     unsigned flying_count;
-    uint64_t completed, dropped;
+    uint64_t completed, dropped; /* replies received, and requests dropped, in total */
 };
 
+/* The outbound state for one remote address. */
 struct neti_peer {
     struct net_internode *internode;
     struct neti_peer *next;
@@ -218,10 +229,10 @@ struct neti_peer {
     char *hello_url, *messages_url;
     char host[64];
     uint16_t port;
-    bool compress;
-    bool failed;   /* the last handshake failed; only the first failure is a warning */
-    bool rejected; /* the peer responded to the handshake with 401 or 403 */
-    char failure[400];
+    bool compress;     /* compress POSTs; set by the latest send */
+    bool failed;       /* the last handshake failed; only the first failure is a warning */
+    bool rejected;     /* the peer responded to the handshake with 401 or 403 */
+    char failure[400]; /* error text of the last failed handshake */
     struct neti_session *session;
     uint64_t greeted_ns; /* when the session was established */
     bool wants_other;    /* a message was addressed to a host id other than the session's */
@@ -229,7 +240,7 @@ struct neti_peer {
     struct neti_transfer transfer;
     struct neti_hello hello;
     struct base_buf response_body;
-    char message[CURL_ERROR_SIZE];
+    char message[CURL_ERROR_SIZE]; /* libcurl's error buffer */
     struct curl_slist *headers;
     struct neti_lane lanes[NET_INTERNODE_LANES];
 };
@@ -283,13 +294,13 @@ struct net_internode {
     struct base_buf token;
     char *strings[4]; /* cluster name, certificate, key, ca */
     struct net_http_client *http;
-    struct net_hook flush;
+    struct net_hook flush;   /* sends requests and replies at the end of the loop iteration */
     struct net_timer gather; /* fires when queued requests stop waiting for a POST in flight */
     struct net_timer stream; /* fires when delayed replies must be sent */
     struct neti_peer *peers; /* list of all peers */
     struct base_hash_table peers_by_address; /* the same peers */
-    struct neti_peer *pending;
-    bool peer_is_new;
+    struct neti_peer *pending;               /* peers to flush, linked by `next_pending` */
+    bool peer_is_new;                        /* a peer has been added since the last flush */
     struct neti_sessions sessions;
     struct neti_inpost *inposts; /* inbound POSTs with dispatched messages */
     struct neti_inpost *ready;   /* inbound POSTs with replies to send */

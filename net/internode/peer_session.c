@@ -23,7 +23,7 @@
 #include "net/internode/internode_private.h"
 
 enum {
-    HELLO_HEAD = 57,
+    HELLO_HEAD = 57, /* bytes of a hello before the cluster name */
     RESPONSE_LEN = 104,
     KEY_LEN = 32,
     UMAC_KEY_LEN = 16, /* UMAC uses this prefix of a session key */
@@ -100,6 +100,8 @@ static bool hello_mac(const struct neti_credential *credential, const char *labe
     return true;
 }
 
+/* Derives the key of each direction and creates the session's MAC handles. Returns false on
+ * failure. */
 static bool session_keys(struct neti_session *session, const struct neti_credential *credential,
                          struct base_slice hello, struct base_slice response_body)
 {
@@ -123,6 +125,8 @@ static bool session_keys(struct neti_session *session, const struct neti_credent
     return ok;
 }
 
+/* Sets `credential` to `bytes`. A certificate uses a fixed text instead, because TLS has already
+ * authenticated the peer. */
 static void set_credential(struct neti_credential *credential, enum neti_kind kind,
                            struct base_slice bytes)
 {
@@ -282,6 +286,8 @@ static void remove_session(struct neti_sessions *sessions, struct neti_session *
     neti_session_release(session);
 }
 
+/* Removes the least recently used sessions of `list` while it has more than `count_max` or they
+ * have been idle too long. */
 static void expire(struct neti_sessions *sessions, struct neti_session_list *list,
                    unsigned count_max, uint64_t now_ns)
 {
@@ -305,7 +311,8 @@ void neti_sessions_fini(struct neti_sessions *sessions)
     base_hash_fini(&sessions->by_id);
 }
 
-/* The server draws session ids at random, so their first bytes serve as the hash. */
+/* Returns the session with this id, or NULL. The server generates session ids at random, so their
+ * first bytes serve as the hash. */
 static struct neti_session *look_up_session(const struct neti_sessions *sessions,
                                             const uint8_t id[NETI_SESSION_ID_LEN])
 {
@@ -380,6 +387,8 @@ static int find_credential(const struct net_internode_config *config, bool certi
                                       : "has none");
 }
 
+/* Checks a hello's format, MAC and cluster name, and stores the matching credential in
+ * `credential`. `certified` is true if the client presented a trusted certificate. */
 static int check_hello(const struct net_internode_config *config, bool certified,
                        struct base_slice request, struct neti_credential *credential,
                        struct base_err *err)

@@ -18,6 +18,7 @@ enum { FRAMES_PER_POST_MAX = 4096 };
 
 /* Replies. */
 
+/* Decodes the replies in a verified chunk and passes each to on_reply. */
 static int deliver(struct neti_post *post, const struct neti_chunk *chunk, struct base_err *err)
 {
     struct net_internode *internode = post->lane->peer->internode;
@@ -47,6 +48,8 @@ static int deliver(struct neti_post *post, const struct neti_chunk *chunk, struc
     return rc;
 }
 
+/* Verifies and delivers the complete chunks in post->in, and keeps the bytes of an incomplete
+ * one. */
 static int take_chunks(struct neti_post *post, struct base_err *err)
 {
     struct net_internode *internode = post->lane->peer->internode;
@@ -109,6 +112,7 @@ void neti_post_free(struct neti_post *post)
     free(post);
 }
 
+/* Completes a POST, and reports its requests according to invariants 1 and 2. */
 static void on_posted(struct neti_transfer *transfer, CURLcode code);
 
 static struct neti_post *post_new(struct neti_lane *lane)
@@ -276,6 +280,7 @@ static int fill_post(struct neti_post *post, uint64_t now_ns, uint64_t *deadline
     return count ? BASE_OK : rc;
 }
 
+/* Returns a POST that could not be started to the pool, and reports its requests as undelivered. */
 static void post_fail(struct neti_post *post)
 {
     struct neti_queue frames = post->frames;

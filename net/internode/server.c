@@ -19,12 +19,15 @@ enum { CHUNK_TARGET_SIZE = 256 * 1024 }; /* target size of a chunk of replies */
 
 #define STREAM_NS 150000u
 
+/* One received message. */
 struct inbound {
     struct net_inbound public;
     struct neti_inpost *post;
     bool one_way, out; /* `out`: dispatched and not yet released */
 };
 
+/* An inbound POST, from its acceptance until its response has ended and all its messages are
+ * released. */
 struct neti_inpost {
     struct net_internode *internode;
     /* NULL once the response has ended or the connection is lost */
@@ -32,15 +35,16 @@ struct neti_inpost {
     struct neti_session *session;
     int lane;
     uint64_t sequence;
-    bool lz4;
-    struct base_buf body, raw;
-    struct inbound *inbound;
+    bool lz4;                  /* the peer wants compressed replies */
+    struct base_buf body, raw; /* the POST's body, and its payload if that was decompressed */
+    struct inbound *inbound;   /* its `count` messages */
     size_t count;
     size_t unanswered, held; /* messages that still need a reply; all messages not yet released */
     size_t bytes;            /* counted in stats.inbound_bytes */
     struct base_buf chunk;   /* NETI_CHUNK_HEADER reserved bytes, then the unsent replies */
     uint32_t chunk_number;
     uint64_t sent_ns; /* when the last chunk was sent */
+    /* a streaming response has begun; the POST is in the list of POSTs to flush */
     bool streaming, in_ready;
     struct neti_inpost *next, **prev, *next_ready;
 };
@@ -71,6 +75,7 @@ static void inpost_free(struct neti_inpost *post)
     free(post);
 }
 
+/* Schedules the POST to be flushed at the end of this loop iteration. */
 static void make_ready(struct neti_inpost *post)
 {
     struct net_internode *internode = post->internode;
@@ -240,6 +245,7 @@ void net_internode_reply(struct net_internode *internode, struct net_inbound *in
 
 /* Decoding and dispatching. */
 
+/* Decodes all frames into post->inbound. Fails unless each is a request from the session's peer. */
 static int decode_frames(struct neti_inpost *post, struct base_slice frames, struct base_err *err)
 {
     struct net_internode *internode = post->internode;

@@ -2,10 +2,15 @@
  * This file has the command table with its help, the dispatcher and shared helpers. The commands
  * are in tables.c, cluster.c, work.c and the other files of this directory.
  *
- * A command with the flag TABLES runs inside its own session, so that no table can be dropped while
- * it is in use: DROP waits for a running flush or compaction of any table. Commands that query or
- * wait for the cluster run outside a session and therefore block nothing. To add a command, add a
- * row to the table. */
+ * A command with the flag `TABLES` runs between nodei_enter() and nodei_leave(), so that no table
+ * can be dropped while it is in use: DROP waits for a running flush or compaction of any table.
+ * Commands that query or wait for the cluster run outside that section and therefore block nothing.
+ *
+ * Terms in the help texts: a token range of a table is "fenced" when corruption may have destroyed
+ * some of its rows on this node. Local reads of the range are blocked until it has been fetched
+ * again from other replicas (the cluster "heals"), or until scrub accepts the loss. A "voter" is a
+ * member that takes part in the consensus on the metadata log, which records schema and membership
+ * changes. */
 #include <stdio.h>
 
 #include "node/admin/admin_private.h"
@@ -62,12 +67,12 @@ const struct base_keyspace *nodei_admin_keyspace(struct nodei_admin *call, struc
 
 /* The command table. */
 
-#define CHANGES 1u /* changes state; over HTTP, requires POST and the token */
-#define TABLES 2u  /* runs inside a session, because it uses tables and the store */
+#define CHANGES 1u /* changes state; over HTTP, requires POST and authentication */
+#define TABLES 2u  /* uses the store's tables, so DROP must wait for it */
 #define LOCAL 4u   /* needs local files, which a coordinator-only node does not have */
 #define LONG 8u    /* may take hours; scheduled so that it does not block short commands */
-#define READ_ONLY_WITHOUT_ARGS 16u /* with CHANGES: read-only when it has no arguments */
-#define IRREVERSIBLE 32u           /* irreversible; the dashboard asks for confirmation */
+#define READ_ONLY_WITHOUT_ARGS 16u /* with `CHANGES`: read-only when it has no arguments */
+#define IRREVERSIBLE 32u           /* cannot be undone; the dashboard asks for confirmation */
 
 /* Help texts that several commands share. */
 #define TABLES_HELP                                                                                \
@@ -653,6 +658,7 @@ static int put_help(struct base_json_writer *w, const struct node_command_help *
     return rc;
 }
 
+/* The JSON key "final" stands for IRREVERSIBLE. */
 int nodei_admin_list(struct base_buf *json, struct base_err *err)
 {
     struct base_json_writer w;
@@ -701,6 +707,7 @@ static int report_unknown_command(const char *command, struct base_err *err)
                         command, all);
 }
 
+/* Runs the command and appends its result to `json`, which is left unchanged on failure. */
 static int run_command(struct nodei_admin *call, const struct command *command,
                        struct base_buf *json)
 {
@@ -723,6 +730,11 @@ static int run_command(struct nodei_admin *call, const struct command *command,
     return rc;
 }
 
+/* Validates the command and runs it in this process. Two kinds of handle cannot run every command:
+ *  - A secondary instance (`is_secondary`) has opened the store read-only, so it rejects commands
+ *    that change state.
+ *  - A coordinator-only node stores no data, so it rejects commands with the flag `LOCAL`. If it is
+ *    merely a client of a cluster over the native protocol (`foreign`), it rejects all commands. */
 static int run_locally(struct node *node, const char *command, const char *const *args,
                        size_t arg_count, struct base_buf *json, struct base_err *err)
 {
@@ -754,6 +766,8 @@ static int run_locally(struct node *node, const char *command, const char *const
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "%s", command);
 }
 
+/* If another process owns the data directory, `elsewhere` is set and the command is forwarded to
+ * that process. */
 int node_admin(struct node *node, const char *command, const char *const *args, size_t arg_count,
                struct base_buf *json, struct base_err *err)
 {

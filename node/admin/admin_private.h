@@ -18,9 +18,9 @@ struct ring_state;
 /* The context of one command invocation. The command writes its result to `json`. */
 struct nodei_admin {
     struct node *node;
-    struct node_session *session;
-    struct base_schema *schema;
-    const char *const *args;
+    struct node_session *session; /* internal session that exists for this command only */
+    struct base_schema *schema;   /* holds a reference for the duration of the command */
+    const char *const *args;      /* the words after the command's name */
     size_t arg_count;
     struct base_json_writer json;
     struct base_err *err;
@@ -44,50 +44,55 @@ struct nodei_member {
     struct base_slice address, dc, rack;
     const int64_t *tokens;
     uint32_t token_count;
+    /* `excluded` means excluded from repair (`repair --without`), `voter` means a voter of the
+     * metadata log, and `self` means that the member is this node. */
     bool joining, leaving, excluded, voter, self;
-    unsigned version;           /* version of messages and log entries that it supports */
-    struct repl_peer_info info; /* for this node, load_bytes is the current value */
+    /* highest version of messages and metadata log entries that the member supports */
+    unsigned version;
+    struct repl_peer_info info; /* gossip state; for this node, load_bytes is the current value */
     size_t ring_index;          /* index in ring->members */
 };
 /* A snapshot of the cluster as this node sees it, copied on the event loop's thread and read on the
  * caller's. A standalone node appears as the only member, which owns everything and has no
  * tokens. */
 struct nodei_view {
-    bool clustered;
+    bool clustered;               /* false on a standalone node */
     struct ring_state *ring;      /* holds a reference; NULL if standalone */
     struct nodei_member *members; /* sorted by data centre, then address (natural order) */
     size_t *places;               /* maps an index in ring->members to one in `members` */
     size_t member_count;
+    /* this node's metadata log epoch, and the monotonic time of the snapshot */
     uint64_t epoch, now_ns;
-    unsigned version; /* messaging version that all members support */
-    enum repl_stage stage;
-    char stage_text[256];
+    unsigned version;      /* messaging version that all members support */
+    enum repl_stage stage; /* this node's lifecycle state, such as starting, joining or drained */
+    char stage_text[256];  /* explains `stage` to the operator */
     struct base_degraded degraded; /* this node's degraded states */
     bool hints_enabled, hints_paused;
     struct repl_stats stats;
     struct repl_streaming_stats streaming;
     struct repl_stream streams[64]; /* any further streams are omitted */
     size_t stream_count;
-    char own_address[80];
+    char own_address[80]; /* storage for the member's address on a standalone node */
 };
 /* Takes a snapshot of the cluster. The caller releases it with nodei_view_close(), which is also
  * safe after a failure. */
 BASE_MUST int nodei_view_open(struct node *node, struct nodei_view *view, struct base_err *err);
-void nodei_view_close(struct nodei_view *view); /* also accepts a zeroed view */
+void nodei_view_close(struct nodei_view *view); /* also accepts a zeroed snapshot */
 /* The meaning of the values that nodei_view_owns() returns. */
 enum nodei_ownership {
     NODEI_OWNS_TOKENS,    /* share of the token ring; there is no user keyspace */
     NODEI_OWNS_EFFECTIVE, /* effective ownership, which includes replication */
     NODEI_OWNS_UNKNOWN,   /* keyspaces differ in replication, and none was named */
 };
-/* Sets owns[i] to the share of the data, from 0 to 1, that view->members[i] owns in `keyspace`. If
- * `keyspace` is NULL, uses the replication that all user keyspaces have in common; if they differ,
- * every share is NaN. */
+/* Sets owns[i] to the share of the data, from 0 to 1, that member i of the snapshot owns in
+ * `keyspace`, and sets *kind to the meaning of these values. If `keyspace` is NULL, uses the
+ * replication that all user keyspaces have in common; if they differ, every share is NaN. */
 BASE_MUST int nodei_view_owns(const struct nodei_view *view, const struct base_schema *schema,
                               const struct base_keyspace *keyspace, double *owns,
                               enum nodei_ownership *kind, struct base_err *err);
 
-/* data_loss.c */
+/* data_loss.c. A nodei_loss is the data that one keyspace loses when some members are permanently
+ * lost. */
 struct nodei_loss {
     double share; /* fraction of the keyspace's rows whose replicas are all lost */
     /* True if, in a range that still has a replica, a write at this consistency level may have
@@ -104,8 +109,10 @@ struct nodei_loss nodei_estimate_loss(struct ring_state *ring, const struct base
 int nodei_admin_scrub(struct nodei_admin *call);
 int nodei_admin_stop(struct nodei_admin *call);
 int nodei_admin_verify(struct nodei_admin *call);
-/* tables.c */
-/* `stored` may be used only by a command with the flag TABLES. */
+/* tables.c. Here and below, a function that is named after a nodetool command runs that command. It
+ * writes the result to call->json and returns BASE_OK, or sets call->err and returns its code. */
+/* Callback of nodei_admin_each_table(). `stored` is the table's handle in the local store. Only a
+ * command whose flags in admin.c make DROP wait for it may use that handle. */
 typedef int (*nodei_table_fn)(struct nodei_admin *call, const struct base_table *table,
                               struct lsm_table *stored, void *ctx);
 /* Calls `fn` for each table that the arguments name: none (all tables), KEYSPACE [TABLE …] or

@@ -23,6 +23,7 @@
 
 /* The cluster snapshot. */
 
+/* The arguments and the result of visit_cluster(). */
 struct visit {
     struct nodei_view *view;
     struct base_uuid self;
@@ -53,7 +54,7 @@ static void copy_members(struct nodei_view *view, const struct ring_state *ring,
     view->member_count = ring->member_count;
 }
 
-/* Copies the cluster state into the view. Runs on the event loop's thread. */
+/* Copies the cluster state into the snapshot. Runs on the event loop's thread. */
 static void visit_cluster(void *ctx, struct repl *repl)
 {
     struct visit *visit = ctx;
@@ -80,7 +81,7 @@ static void visit_cluster(void *ctx, struct repl *repl)
     view->stream_count = repl_streams_get(repl, view->streams, BASE_COUNT(view->streams));
 }
 
-/* Fills the view for a standalone node, which is its only member. */
+/* Fills the snapshot for a standalone node, which is its only member. */
 static int fill_standalone_view(struct node *node, struct nodei_view *view)
 {
     view->members = calloc(1, sizeof *view->members);
@@ -141,6 +142,7 @@ static int compare_members(const void *a, const void *b)
     return order ? order : base_slice_compare(x->address, y->address);
 }
 
+/* Sorts the members for display, and builds the map from ring indexes to sorted positions. */
 static int sort_members(struct nodei_view *view)
 {
     view->places = calloc(view->member_count + 1, sizeof *view->places);
@@ -253,6 +255,8 @@ int nodei_view_owns(const struct nodei_view *view, const struct base_schema *sch
 
 /* Versions and clocks. */
 
+/* Writes the member's clock offset from the cluster, and whether it reaches the warning
+ * threshold. */
 static void put_clock(struct nodei_admin *call, const struct nodei_member *member)
 {
     int64_t us = member->info.clock_ahead_us;
@@ -307,8 +311,9 @@ static void put_messaging_versions(struct nodei_admin *call, const struct nodei_
 
 /* The status and ring commands. */
 
-/* Writes a member's degraded states. Detailed causes are known only for this node. The states of a
- * member that is down are omitted, because they are out of date. */
+/* Writes a member's degraded states, which are the health problems listed in
+ * base/health/degraded.h. Detailed causes are known only for this node. The states of a member that
+ * is down are omitted, because they are out of date. */
 static void put_degraded(struct nodei_admin *call, const struct nodei_view *view,
                          const struct nodei_member *member)
 {
@@ -333,6 +338,7 @@ static void put_degraded(struct nodei_admin *call, const struct nodei_view *view
     base_json_close_array(&call->json);
 }
 
+/* Writes one row of the status output. The key "left_out" means excluded from repair. */
 static void put_member(struct nodei_admin *call, const struct nodei_view *view,
                        const struct nodei_member *member, double owns)
 {
@@ -375,7 +381,8 @@ static struct base_slice cluster_name(const struct nodei_admin *call, const stru
                : base_slice_str(call->node->settings.cluster_name);
 }
 
-/* Formats the schema version of `epoch` as the UUID that system.local and drivers show. */
+/* Formats the schema version of a metadata log epoch as the UUID that system.local and drivers
+ * show. */
 static void version_text(const struct nodei_admin *call, const struct nodei_view *view,
                          uint64_t epoch, char text[37])
 {
@@ -496,6 +503,7 @@ static void put_version(struct nodei_admin *call, const struct nodei_view *view,
     base_json_close_array(&call->json);
 }
 
+/* Writes an object that maps each schema version to the addresses of the members that have it. */
 static void put_versions(struct nodei_admin *call, const struct nodei_view *view)
 {
     size_t down = 0;
@@ -524,6 +532,7 @@ static void put_versions(struct nodei_admin *call, const struct nodei_view *view
     base_json_close_object(&call->json);
 }
 
+/* Writes the number of members in each data centre, and how many of them are down. */
 static void put_datacenters(struct nodei_admin *call, const struct nodei_view *view)
 {
     base_json_key(&call->json, "datacenters");
@@ -667,6 +676,8 @@ static size_t split_key(char *text, const char *parts[KEY_PARTS_MAX])
     return count;
 }
 
+/* Converts one text per partition key column to the column's type, and appends the serialized
+ * partition key to `pk`. */
 static int serialize_key(struct nodei_admin *call, const struct base_table *table,
                          const char *const *parts, struct base_buf *pk)
 {
@@ -690,6 +701,7 @@ static int serialize_key(struct nodei_admin *call, const struct base_table *tabl
     return rc;
 }
 
+/* Computes the token of the partition key that follows the KEYSPACE and TABLE arguments. */
 static int token_of_args(struct nodei_admin *call, const struct base_table *table, int64_t *token)
 {
     const char *parts[KEY_PARTS_MAX];

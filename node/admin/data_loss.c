@@ -12,6 +12,8 @@ bool nodei_hosts_contain(const struct base_uuid *hosts, size_t count, struct bas
     return false;
 }
 
+/* Each range covers the tokens in (after, upto]. Dividing its width by 2^64 gives its share of the
+ * ring. */
 struct nodei_loss nodei_estimate_loss(struct ring_state *ring, const struct base_keyspace *keyspace,
                                       const struct base_uuid *lost, size_t lost_count)
 {

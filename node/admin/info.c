@@ -90,6 +90,8 @@ int nodei_admin_info(struct nodei_admin *call)
     return rc;
 }
 
+/* "messages_least" and "messages_greatest" are the lowest and highest internode messaging versions
+ * that this node supports. */
 int nodei_admin_version(struct nodei_admin *call)
 {
     base_json_open_object(&call->json);

@@ -17,6 +17,8 @@ static void sleep_poll_interval(void)
     nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
 }
 
+/* Takes a snapshot of the cluster, and fails on a standalone node. The caller closes the snapshot
+ * in either case. */
 static int open_view(struct nodei_admin *call, struct nodei_view *view)
 {
     int rc = nodei_view_open(call->node, view, call->err);
@@ -46,7 +48,8 @@ static unsigned get_replication_factor(const struct nodei_view *view,
 }
 
 /* Returns BASE_E_INVALID if removing `leaving` would leave a keyspace with fewer members than its
- * replication factor. */
+ * replication factor. Diagnostic keyspaces are ignored, as are those whose replication follows the
+ * size of the cluster (`grows`). */
 static int check_replicas(struct nodei_admin *call, const struct nodei_view *view,
                           const struct ring_member *leaving)
 {
@@ -140,6 +143,7 @@ static int parse_arguments(struct nodei_admin *call, const char **name, bool *fo
                : BASE_OK;
 }
 
+/* Writes `what` as the command's result if `rc` is BASE_OK. Returns `rc`. */
 static int put_result(struct nodei_admin *call, const char *what, int rc)
 {
     if (rc != BASE_OK)
@@ -237,6 +241,8 @@ int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
     return rc == BASE_OK && !is_out ? propose(call, RING_CHANGE_LEAVE_OUT, host_id) : rc;
 }
 
+/* Removes the member that the arguments name. `even_alive` selects assassinate, which skips the
+ * checks for liveness, remaining replicas and data loss. */
 static int remove_member(struct nodei_admin *call, bool even_alive)
 {
     struct base_buf text;

@@ -1,5 +1,8 @@
 /* The HELP lines of /metrics, which a test compares with the table in docs/operations.md. The
- * entries must be sorted by name, for a binary search. */
+ * entries must be sorted by name, for a binary search.
+ *
+ * A "fence" is a token range of a table that is blocked for reads because this node may have lost
+ * data in it. The node "heals" a fence by fetching the range again from other replicas. */
 #include "node/admin/metrics.h"
 
 #include <stdlib.h>

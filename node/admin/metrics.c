@@ -45,6 +45,7 @@ struct table_sample {
     struct lsm_table_stats stats;
 };
 
+/* Fills `sample` with the table's labels and current statistics. */
 static void take_table(struct table_sample *sample, const struct base_table *table,
                        struct lsm_table *stored)
 {
@@ -145,6 +146,7 @@ static void put_store(struct nodei_metrics *sink, struct node *node)
         scrubber.running ? scrubber.pass_bytes_total - scrubber.pass_bytes : 0);
 }
 
+/* Reports the statistics of the background thread pools, which the executor calls lanes. */
 static void put_lanes(struct nodei_metrics *sink, struct node *node)
 {
     static const char *const labels[BASE_LANE_COUNT] = {"pool=\"sync\"", "pool=\"flush\"",
@@ -177,7 +179,8 @@ int node_metrics(struct node *node, int (*each)(void *, const char *, const char
     put(&sink, "ringlet_schema_epoch", "", node_schema_epoch(node));
     put(&sink, "ringlet_transactions_total", "",
         atomic_load_explicit(&node->transactions, memory_order_relaxed));
-    pthread_rwlock_rdlock(&node->owner_lock); /* keeps the store open */
+    /* keeps the store open; `elsewhere` is set if another process owns it */
+    pthread_rwlock_rdlock(&node->owner_lock);
     if (!node->coordinator_only && !atomic_load(&node->elsewhere)) {
         put_store(&sink, node);
         put_lanes(&sink, node);

@@ -21,7 +21,7 @@ enum { BUCKET_STEP = 3, LABEL_LEN_MAX = 256 };
 
 struct request_kind {
     const char *name;
-    size_t latency; /* offset in struct repl_stats */
+    size_t latency; /* offset of the latency histogram in struct repl_stats */
 };
 static const struct request_kind kinds[] = {
     {"read", offsetof(struct repl_stats, read_latency)},
@@ -185,6 +185,8 @@ static void put_failed_logins(struct nodei_metrics *m, const uint64_t counts[NOD
     }
 }
 
+/* Reports the task counts of each stage, that is, of each worker queue that executes requests on
+ * the local store. */
 static void put_stages(struct nodei_metrics *m, struct node *node)
 {
     struct nodei_stage_stats stages[NODEI_STAGES];
@@ -288,6 +290,7 @@ static void put_certificates(struct nodei_metrics *m,
     }
 }
 
+/* Reports the membership, epoch, clock and hinted handoff gauges. */
 static void put_view(struct nodei_metrics *m, const struct nodei_view *view)
 {
     uint64_t alive = 0, joining = 0, down_ns = 0;
@@ -316,6 +319,7 @@ static void put_view(struct nodei_metrics *m, const struct nodei_view *view)
     nodei_metric(m, "ringlet_hints_paused", "", view->hints_paused);
 }
 
+/* The statistics that visit_net() copies on the event loop's thread. */
 struct visit {
     struct node *node;
     struct net_internode_stats net;

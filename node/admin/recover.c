@@ -19,12 +19,15 @@ enum { POLL_NS = 5 * 1000 * 1000, NAMED_MAX = 256 };
 
 struct recover_call {
     struct repl_quorum_recovery quorum_recovery;
+    /* the host ids from the command line: the members expected to be lost */
     struct base_uuid named[NAMED_MAX];
-    atomic_bool over;
+    atomic_bool over; /* set on the event loop's thread when the recovery has ended */
 };
 
 /* The data loss report. */
 
+/* Writes the share of the keyspace's rows that are lost, and the consistency levels at which
+ * acknowledged writes may be lost. */
 static void put_keyspace(struct nodei_admin *call, const struct nodei_view *view,
                          const struct base_keyspace *keyspace,
                          const struct repl_quorum_recovery *quorum_recovery)
@@ -41,7 +44,8 @@ static void put_keyspace(struct nodei_admin *call, const struct nodei_view *view
     base_json_close_object(&call->json);
 }
 
-/* Writes the result. `view` is the membership before the recovery. */
+/* Writes the result. `view` is the membership before the recovery. "done" is false after a dry
+ * run. */
 static void put_result(struct nodei_admin *call, const struct nodei_view *view,
                        const struct repl_quorum_recovery *quorum_recovery)
 {

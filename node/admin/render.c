@@ -123,6 +123,7 @@ bool nodei_is_true(struct base_slice object, const char *key)
 
 /* The tablestats command. */
 
+/* Prints the JSON member `m` as one "label: value" line. */
 static void put_stat(struct nodei_layout *l, const char *indent, const struct base_json_walk *m)
 {
     const char *text = NULL;
@@ -137,6 +138,7 @@ static void put_stat(struct nodei_layout *l, const char *indent, const struct ba
     nodei_put(l, "\n");
 }
 
+/* Prints a line that consists of `before` and the key of the JSON member `m`. */
 static void put_name(struct nodei_layout *l, const char *before, const struct base_json_walk *m)
 {
     nodei_put(l, "%s", before);

@@ -22,12 +22,14 @@ void nodei_put_column(struct nodei_layout *l, size_t width, struct base_slice va
 /* Advances to the next object member or array element. Returns false at the end or after an
  * error. */
 bool nodei_next(struct nodei_layout *l, struct base_json_walk *walk);
+/* Returns true if the current member of the walk has the key `name`. */
 bool nodei_is_key(const struct base_json_walk *walk, const char *name);
 /* Copies an address from a JSON string to `text`, omitting the default port: "127.0.0.1:7000"
  * becomes 127.0.0.1. */
 void nodei_address_text(struct base_slice json_string, char *text, size_t size);
 /* Returns the numeric member `key` of a JSON object, or 0 if it is missing or not a number. */
 double nodei_number(struct base_slice object, const char *key);
+/* Returns true if the member `key` of a JSON object is the literal true. */
 bool nodei_is_true(struct base_slice object, const char *key);
 /* Formats a size in `text`, for example as "1.50 MiB", and returns `text`. */
 const char *nodei_size_text(double bytes, char *text, size_t size);

@@ -21,6 +21,7 @@ static void load_text(struct base_slice node, char *text, size_t size)
     nodei_size_text(nodei_number(node, "load_bytes"), text, size);
 }
 
+/* Returns the column widths that fit the headings and all of `nodes`. */
 static struct widths widths_of(struct nodei_layout *l, struct base_slice nodes)
 {
     struct widths w = {sizeof "Address" - 1, sizeof "Rack" - 1, sizeof "Load" - 1};
@@ -38,6 +39,7 @@ static struct widths widths_of(struct nodei_layout *l, struct base_slice nodes)
     return w;
 }
 
+/* Formats the node's ownership as a percentage, or as "?" if it is null or missing. */
 static void owns_text(struct base_slice node, int decimals, char *text, size_t size)
 {
     struct base_slice owns = base_json_member(node, "owns");
@@ -76,10 +78,11 @@ static void put_title(struct nodei_layout *l, struct base_slice dc)
     nodei_put(l, "\n");
 }
 
+/* The data from which the status and ring tables are printed. */
 struct table {
-    struct base_slice json, nodes;
+    struct base_slice json, nodes; /* the whole result, and its "nodes" array */
     struct widths w;
-    bool effective;
+    bool effective;          /* ownership includes replication, which needs a wider column */
     struct base_slice *rows; /* ring command only: the elements of `nodes`, by index */
     size_t row_count;
 };
@@ -128,6 +131,7 @@ static struct table table_of(struct nodei_layout *l, struct base_slice json)
     return t;
 }
 
+/* Prints a note for each member that is excluded from repair. */
 static void put_excluded(struct nodei_layout *l, struct base_slice nodes)
 {
     struct base_json_walk node;
@@ -177,6 +181,7 @@ static void put_clocks(struct nodei_layout *l, struct base_slice nodes)
     }
 }
 
+/* Prints each health problem that a member reports, with its cause and remedy. */
 static void put_degraded(struct nodei_layout *l, struct base_slice nodes)
 {
     struct base_json_walk node, state;
@@ -207,6 +212,8 @@ static void put_ownership_note(struct nodei_layout *l, struct base_slice json)
                      "replication settings; specify a keyspace\n");
 }
 
+/* Prints a note for each member that is down and thereby prevents repair and the purging of
+ * tombstones. */
 static void put_repair_blockers(struct nodei_layout *l, struct base_slice json)
 {
     struct base_json_walk member;

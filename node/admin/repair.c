@@ -19,14 +19,17 @@ enum {
     /* Both limits follow from the HTTP API's limit on arguments. */ DCS_MAX = 7
 };
 
+/* The state of one repair command. `repair` points into the arrays here, and `self` is this node's
+ * host id. */
 struct repair_call {
     struct repl_repair repair;
     struct base_uuid tables[TABLES_MAX], self;
     struct base_slice dcs[DCS_MAX];
     const char *without; /* member to exclude from repair, or NULL */
-    bool local_dc;
+    bool local_dc;       /* -local was given */
+    /* storage for the name of this node's data centre, for -local */
     char own_dc[RING_NAME_LEN_MAX];
-    atomic_bool over;
+    atomic_bool over; /* set on the event loop's thread when the repair has ended */
 };
 
 /* Argument parsing. */
@@ -36,6 +39,7 @@ static bool is_option(const char *arg, const char *short_name, const char *long_
     return strcmp(arg, short_name) == 0 || strcmp(arg, long_name) == 0;
 }
 
+/* Parses argument `i`, which is the value of the option before it, as a decimal integer. */
 static int parse_number(struct nodei_admin *call, size_t i, int64_t *out)
 {
     char *end = "";

@@ -13,7 +13,7 @@
 struct node_replicas {
     const struct base_keyspace *keyspace; /* valid only during the call on the event loop */
     struct ring_placement *placement;
-    struct repl_read_need needs[BASE_CL_LOCAL_ONE + 1];
+    struct repl_read_need needs[BASE_CL_LOCAL_ONE + 1]; /* indexed by consistency level */
 };
 
 /* Returns the placement's copy of the data centre name, which may outlive the node's copy. */

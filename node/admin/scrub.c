@@ -1,7 +1,11 @@
 /* nodetool's verify, scrub and stop (lsm/fence.h).
  *
- * verify and scrub name tables by their ids, so they run outside a session and DROP TABLE does not
- * wait for them. */
+ * verify looks for corrupt files and places a fence on each unreadable token range, which blocks
+ * reads of that range. scrub keeps the readable rows, accepts the loss of the others and removes
+ * the fences.
+ *
+ * Both name tables by their ids, so they run outside a session and DROP TABLE does not wait for
+ * them. */
 #include <strings.h>
 
 #include "lsm/fence.h"
@@ -20,7 +24,7 @@ struct progress {
     struct nodei_admin *call;
     struct base_slice keyspace, table; /* the names of the current table */
     struct lsm_verify_report report;
-    uint64_t tables, ranges;
+    uint64_t tables, ranges; /* numbers of tables processed and of fenced or lost ranges written */
 };
 
 static void put_range(struct progress *progress, int64_t first, int64_t last)
@@ -42,6 +46,7 @@ static void put_lost_range(void *ctx, const struct lsm_fence *fence)
     put_range(ctx, fence->first, fence->last);
 }
 
+/* Verifies one table and writes all of its fenced ranges. */
 static int verify_table(struct nodei_admin *call, const struct base_table *table,
                         struct lsm_table *stored, void *ctx)
 {
@@ -97,6 +102,7 @@ static int scrub_local_tables(struct nodei_admin *call, struct progress *progres
     return rc;
 }
 
+/* Does nothing. Iterating with this callback only checks that the named tables exist. */
 static int accept_table(struct nodei_admin *call, const struct base_table *table,
                         struct lsm_table *stored, void *ctx)
 {
@@ -120,7 +126,8 @@ static int skip_options(struct nodei_admin *call, const char *const *accepted)
     return BASE_OK;
 }
 
-/* Runs `fn` on the named tables. Leaves the JSON object open. */
+/* Runs `fn` on the named tables, and writes the ranges that it reports, under `ranges_key`, and the
+ * totals. `options` lists the accepted options. Leaves the JSON object open. */
 static int check_tables(struct nodei_admin *call, const char *const *options, nodei_table_fn fn,
                         const char *ranges_key, struct progress *progress)
 {
@@ -189,6 +196,8 @@ int nodei_admin_stop(struct nodei_admin *call)
 
 /* Text output. */
 
+/* Prints the totals after `verb`, and then one line, starting with `label`, for each range under
+ * `ranges_key`. */
 static void show_findings(struct nodei_layout *l, struct base_slice json, const char *verb,
                           const char *ranges_key, const char *label)
 {

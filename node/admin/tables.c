@@ -96,6 +96,8 @@ static int count_sstables(struct nodei_admin *call, const struct base_table *tab
     return BASE_OK;
 }
 
+/* Runs `fn` on the named tables, and writes the number of tables and their SSTable counts before
+ * and after. */
 static int maintain(struct nodei_admin *call, nodei_table_fn fn)
 {
     struct totals before = {0}, done = {0}, after = {0};
@@ -202,6 +204,7 @@ static int put_table(struct nodei_admin *call, const struct base_table *table,
     return BASE_OK;
 }
 
+/* Adds the table's reads, writes and disk usage to the lsm_table_stats at `ctx`. */
 static int add_counts(struct nodei_admin *call, const struct base_table *table,
                       struct lsm_table *stored, void *ctx)
 {
@@ -261,6 +264,7 @@ int nodei_admin_tablestats(struct nodei_admin *call)
 
 /* The compactionstats command. */
 
+/* Writes the table's running tasks and adds their number to the uint64_t at `ctx`. */
 static int put_tasks(struct nodei_admin *call, const struct base_table *table,
                      struct lsm_table *stored, void *ctx)
 {

@@ -27,6 +27,7 @@ static const struct base_table *find_view(struct nodei_admin *call)
     return NULL;
 }
 
+/* The JSON key "alone" is true on a standalone node, for which "hosts" is empty. */
 int nodei_admin_viewbuildstatus(struct nodei_admin *call)
 {
     const struct base_table *view = find_view(call);

@@ -26,6 +26,7 @@ static void put_pool(struct nodei_admin *call, const char *name, uint64_t active
     base_json_close_object(&call->json);
 }
 
+/* Writes the background thread pools, which the executor calls lanes, under Cassandra's names. */
 static void put_lanes(struct nodei_admin *call)
 {
     static const char *const names[BASE_LANE_COUNT] = {[BASE_LANE_SYNC] = "CommitLogSync",
@@ -99,11 +100,13 @@ int nodei_admin_tpstats(struct nodei_admin *call)
 
 /* The netstats command. */
 
+/* The internode statistics that visit_peers() collects on the event loop's thread. */
 struct peers {
     struct node *node;
     struct net_internode_stats net;
     struct base_json_writer json; /* writes the "peers" array to `text` */
     struct base_buf text;
+    /* message counts of all peers, by connection type (lane) */
     uint64_t queued[NET_INTERNODE_LANES], completed[NET_INTERNODE_LANES],
         dropped[NET_INTERNODE_LANES];
 };
@@ -111,6 +114,7 @@ struct peers {
 static const char *const lane_names[NET_INTERNODE_LANES] = {"Gossip messages", "Small messages",
                                                             "Large messages"};
 
+/* Writes one peer to peers->json and adds its counts to the totals. */
 static int put_peer(void *ctx, const struct net_internode_peer_stats *peer)
 {
     struct peers *peers = ctx;
@@ -149,6 +153,7 @@ static void visit_peers(void *ctx, struct repl *repl)
     net_internode_each_peer(internode, put_peer, peers);
 }
 
+/* Returns the node's operation mode as netstats shows it. */
 static const char *mode_of(const struct nodei_view *view, struct base_uuid self)
 {
     int member = view->ring ? ring_member_find(view->ring, self) : -1;
@@ -452,12 +457,15 @@ int nodei_admin_resumehandoff(struct nodei_admin *call)
     return set_paused(call, false);
 }
 
+/* The arguments and the result of visit_truncate(). */
 struct truncation {
     const struct nodei_admin *call;
-    size_t hosts;
-    const char *unknown;
+    size_t hosts;        /* number of members whose hints are being deleted */
+    const char *unknown; /* the first argument that names no member, or NULL */
 };
 
+/* Deletes the hints for the named members, or all hints if none is named. Deletes nothing if a name
+ * is unknown. Runs on the event loop's thread. */
 static void visit_truncate(void *ctx, struct repl *repl)
 {
     struct truncation *t = ctx;

@@ -23,8 +23,8 @@ const char *nodei_login_method_get_name(enum nodei_login_method method);
 /* A check of a role's password. The caller keeps it until `done` is called. */
 struct nodei_login {
     char user[NODEI_ROLE_LEN_MAX + 1];
-    /* It is wiped before `done`. Only its first 72 bytes count, because earlier releases accepted
-     * longer passwords and hashed that much of them. */
+    /* The password is wiped before `done` is called. Only its first 72 bytes count, because earlier
+     * releases accepted longer passwords and hashed that much of them. */
     char password[256];
     enum nodei_login_method method;
     char address[80]; /* the client's, numeric and without a port */
@@ -34,10 +34,12 @@ struct nodei_login {
      * made (UNAVAILABLE, TIMEOUT, OVERLOADED, NOMEM, CLOSED). */
     int rc;
     struct base_err err;
-    struct nodei_principal *principal; /* on success a reference that the caller owns, else NULL */
+    /* On success, a reference to the logged-in identity (rights.h), which the caller owns.
+     * Otherwise NULL. */
+    struct nodei_principal *principal;
 };
-/* Starts the check on the loop's thread and reports a failure as below. `done` may be called before
- * this function returns. */
+/* Starts the password check. Call it on the event loop's thread. A failure is reported with
+ * nodei_login_report_failure(). `done` may be called before this function returns. */
 void nodei_login_start(struct node *node, struct nodei_login *login);
 
 /* Counts a failed login and logs it, subject to a rate limit. `role` is untrusted and may be empty.

@@ -31,21 +31,21 @@ struct nodei_hash {
     /* The hash to verify the password against. If it is empty, the check fails but still takes the
      * time of a hash. If `make` is set, a new hash is created instead. */
     char stored[NODEI_HASH_LEN_MAX + 1];
-    bool make;
+    bool make; /* create a new hash instead of verifying the password */
     /* The address of a login, or the role that runs a statement. Clients are served round-robin.
      * The string must be valid until `done`. */
     const char *client;
     void (*done)(struct nodei_hash *hash);
     /* The result, valid in `done`. */
-    int rc; /* OK, OVERLOADED (the queue is full), CLOSED, NOMEM or INTERNAL */
-    bool matches;
-    char made[NODEI_HASH_LEN_MAX + 1];
+    int rc;       /* OK, OVERLOADED (the queue is full), CLOSED, NOMEM or INTERNAL */
+    bool matches; /* the password matches `stored` */
+    char made[NODEI_HASH_LEN_MAX + 1]; /* the new hash, if `make` is set */
     /* The rest is private to password.c. */
     struct base_job job;
     struct net_task task;
     struct nodei_cluster *cluster;
     struct nodei_hash *next;
-    uint64_t round;
+    uint64_t round; /* round of the round-robin queue in which the hash runs */
     uint8_t salt[16];
 };
 /* Queues the computation. Call it on the loop's thread. */
@@ -58,7 +58,8 @@ bool nodei_hash_is_valid(struct base_slice text);
 /* Returns the cost of a valid hash. */
 int nodei_hash_get_cost(struct base_slice text);
 
-/* Roles as stored (lookup.c). */
+/* Roles as stored (lookup.c). NODEI_LOGIN_SINCE_NO_ROW is the `login_since_us` of the default
+ * superuser while it has no row. */
 
 #define NODEI_LOGIN_SINCE_NO_ROW INT64_MIN
 struct nodei_role {
@@ -95,7 +96,8 @@ struct nodei_lookup {
 enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
                                      const char *name);
 
-/* Roles that are in use (rights.c). */
+/* Roles that are in use (rights.c). A principal is one login of a role, and all principals of a
+ * role share a nodei_role_state, which caches the role. */
 
 /* Finds or creates the state of a role for a login. If `wait->is_waiting` is set afterwards, *out
  * is valid only inside `wait->done`; otherwise it is valid until the caller returns to the loop.
@@ -119,9 +121,9 @@ void nodei_role_states_stop(struct nodei_auth *auth);
 /* Failed logins (failures.c). */
 
 struct nodei_login_failures {
-    uint64_t totals[NODEI_LOGIN_METHODS];
-    uint64_t in_window;
-    struct net_timer window;
+    uint64_t totals[NODEI_LOGIN_METHODS]; /* failures since startup, by method */
+    uint64_t in_window;      /* failures in the current window of the log's rate limit */
+    struct net_timer window; /* ends that window */
 };
 /* Ends the current window of the rate limit and logs how many failures it has suppressed. */
 void nodei_login_failures_flush(struct nodei_auth *auth);
@@ -133,12 +135,13 @@ enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin
 
 struct nodei_auth {
     struct node *node;
-    struct nodei_role_state *states;
+    struct nodei_role_state *states; /* list of the roles that are in use */
     struct nodei_login_failures failures;
+    /* the running computation (or NULL), and the list of waiting ones */
     struct nodei_hash *hashing, *queue;
-    size_t queued;
-    size_t users; /* logins, reads and changes of roles in progress */
-    bool closing;
+    size_t queued; /* length of `queue` */
+    size_t users;  /* logins, reads and changes of roles in progress */
+    bool closing;  /* the node is stopping, and new work fails with CLOSED */
 };
 /* Returns the node's authentication state, creating it on first use, or NULL if out of memory. */
 struct nodei_auth *nodei_auth(struct node *node);

@@ -21,7 +21,8 @@ const char *nodei_login_method_get_name(enum nodei_login_method method)
     return names[method];
 }
 
-/* The client chooses the name, so it must not be able to end the quotation or the line. */
+/* Escapes and truncates a role name for the log. The client chooses the name, so it must not be
+ * able to end the quotation or the line. */
 static void escape_name(const char *name, char out[ESCAPED_SIZE])
 {
     size_t i = 0;

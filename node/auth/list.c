@@ -7,13 +7,15 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 
+/* The state of one LIST statement. */
 struct list {
     struct nodei_client *client;
     struct node *node;
     struct cql_admin *admin;
     struct nodei_query query;
-    bool pending;
+    bool pending; /* CQL_PENDING was returned, so admin->ready must be called */
 };
+/* One role, which may become a row of the result. */
 struct line {
     struct base_slice name;
     struct nodei_role role;
@@ -30,6 +32,8 @@ static int put_cell(struct cql_result *result, struct base_slice value)
     return rc == BASE_OK ? base_buf_put_slice(&result->rows, value) : rc;
 }
 
+/* Appends one result row, with the columns of LIST USERS if `users` is set and those of LIST ROLES
+ * otherwise. */
 static int put_line(struct cql_result *result, const struct line *line, bool users)
 {
     static const uint8_t no_options[4] = {0};
@@ -76,6 +80,7 @@ static int compare_lines(const void *a, const void *b)
     return base_slice_compare(((const struct line *)a)->name, ((const struct line *)b)->name);
 }
 
+/* Appends a zeroed entry to `lines` and returns it, or returns NULL if out of memory. */
 static struct line *next_line(struct base_buf *lines)
 {
     static const struct line none;
@@ -121,6 +126,8 @@ static bool may_see(const struct list *list, struct base_slice name)
            base_slice_equal(name, base_slice_str(principal->role));
 }
 
+/* Returns true if the role belongs in the result. LIST USERS omits roles that cannot log in, and an
+ * OF clause selects a single role. */
 static bool is_listed(const struct list *list, const struct line *line)
 {
     const struct cql_role_def *def = &list->admin->statement->role;
@@ -131,6 +138,8 @@ static bool is_listed(const struct list *list, const struct line *line)
     return may_see(list, line->name);
 }
 
+/* Builds the result from the rows that were read. Fails if the OF clause names a role that the
+ * client may not see or that does not exist. */
 static int put_lines(struct list *list)
 {
     struct cql_admin *admin = list->admin;
@@ -157,6 +166,7 @@ static int put_lines(struct list *list)
     return BASE_OK;
 }
 
+/* Completes the statement after the read, and frees `list`. */
 static enum cql_progress list_end(struct list *list)
 {
     struct cql_admin *admin = list->admin;

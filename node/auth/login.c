@@ -1,4 +1,5 @@
-/* Password authentication. Checks a role's password and creates its principal (rights.h).
+/* Password authentication. Checks a role's password and creates its principal, which represents the
+ * login and its rights (rights.h).
  *
  * The default superuser, cassandra with the password cassandra, exists implicitly until a row
  * overrides it, so that clients can log in to a new cluster. (Cassandra writes the row at the first
@@ -31,6 +32,7 @@ struct nodei_auth *nodei_auth(struct node *node)
     return auth;
 }
 
+/* The odd values of the `authenticator` option name PasswordAuthenticator. */
 bool nodei_auth_is_required(const struct node *node)
 {
     return node->settings.authenticator & 1;
@@ -38,6 +40,7 @@ bool nodei_auth_is_required(const struct node *node)
 
 /* Logging in. */
 
+/* The private state of a login in progress. `login` is the caller's request. */
 struct login {
     struct nodei_login *login;
     struct node *node;
@@ -59,6 +62,7 @@ static void end_login(struct node *node, struct nodei_login *login, const char *
     login->done(login);
 }
 
+/* Wipes and frees `l`, and then ends the login with `rc`. */
 static void finish_login(struct login *l, int rc, const char *cause)
 {
     struct nodei_login *login = l->login;
@@ -161,8 +165,8 @@ void nodei_login_start(struct node *node, struct nodei_login *login)
 
 /* The service. */
 
-/* Ends waiting logins with CLOSED and returns true once no work remains. If `late` is set, reads
- * are left to end with repl_close(). */
+/* Ends waiting logins with CLOSED and returns true once no work remains. If `late` is set, it does
+ * not wait for reads in progress, which repl_close() ends. */
 static bool stop_auth(struct nodei_cluster *cluster, bool late)
 {
     struct nodei_auth *auth = nodei_auth_get_state(cluster);

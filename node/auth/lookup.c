@@ -82,6 +82,9 @@ static int next_level(const struct nodei_lookup *lookup, int rc, bool found)
     return half ? half : BASE_CL_ONE;
 }
 
+/* Processes the result of a read, and starts the next read if next_level() asks for one. A read is
+ * conclusive if it must have seen every write that reached a quorum. An inconclusive read that
+ * finds no row of the default superuser fails, because it would enable the default password. */
 static enum cql_progress lookup_take(struct nodei_lookup *lookup)
 {
     struct base_slice values[NODEI_ROLE_COLUMN_COUNT];

@@ -57,6 +57,8 @@ static bool equal_in_constant_time(const char *a, const char *b)
     return !differ;
 }
 
+/* Runs bcrypt on the calling thread, to create a new hash or to verify the password, and stores the
+ * result in `hash`. */
 static void hash_now(struct nodei_hash *hash)
 {
     struct crypt_data *data = calloc(1, sizeof *data);
@@ -87,6 +89,7 @@ static void hash_now(struct nodei_hash *hash)
     free(data);
 }
 
+/* Posts the first queued hash to the pool, unless one is running. */
 static void post_next(struct nodei_auth *auth);
 
 /* Completes a hash on the loop's thread. */
@@ -100,6 +103,7 @@ static void hash_ended(struct net_task *task)
     hash->done(hash);
 }
 
+/* Runs the job on the pool thread and posts its completion to the event loop. */
 static enum base_step step(struct base_job *job)
 {
     struct nodei_hash *hash = BASE_CONTAINER(job, struct nodei_hash, job);
@@ -136,6 +140,7 @@ static void refused(struct net_task *task)
     hash->done(hash);
 }
 
+/* Fails a hash with `rc`. Its `done` callback is called later, from the event loop. */
 static void refuse(struct nodei_hash *hash, int rc)
 {
     hash->rc = rc;

@@ -1,13 +1,15 @@
-/* Keeps the rights of principals up to date. See rights.h and docs/decisions/0055.
+/* Keeps the rights of principals up to date. A principal is one login of a role. See rights.h and
+ * docs/decisions/0055.
  *
  * All principals of one role share a nodei_role_state. The role is read again when half of
- * roles_validity has passed, so requests normally find current rights and do not wait.
+ * roles_validity has passed, so requests normally find current rights and do not wait. A read is
+ * conclusive if it must have seen every write that reached a quorum.
  *
  * Invariants:
  *  1. A state exists only while it has principals, waiters or a read in progress. The limits on
  *     connections and dashboard sessions therefore bound the number of states.
  *  2. A state has at most one read in progress, and only its timer starts one. No callback can
- *     therefore run from inside a call of a holder.
+ *     therefore run from inside a call by the holder of a principal.
  *  3. A principal is a superuser only if the latest read of its role was conclusive. */
 #include "node/auth/rights.h"
 
@@ -35,7 +37,7 @@ struct nodei_role_state {
     uint64_t expires_ns; /* requests that arrive later must wait; 0 if all must */
     struct nodei_principal *principals;
     struct nodei_role_wait *waiters;
-    struct net_timer timer;
+    struct net_timer timer; /* starts the next read */
     struct nodei_lookup lookup;
     uint64_t started_ns; /* of the latest read, whether it has ended or not */
     bool is_reading;     /* this includes the notifications that follow the read */
@@ -49,6 +51,8 @@ static uint64_t get_now_ns(const struct node *node)
 
 /* Rights. */
 
+/* Returns true if the login is no longer valid: the role cannot log in, has been dropped or
+ * disabled since the login, or has changed the password that the login depends on. */
 static bool has_ended(const struct nodei_principal *principal, const struct nodei_role *role)
 {
     /* The default superuser keeps its logins when its first change creates its row. */
@@ -76,6 +80,8 @@ static void detach_principal(struct nodei_principal *principal)
     principal->state = NULL;
 }
 
+/* Recomputes the rights of the role's principals, and detaches and notifies those whose login has
+ * ended. */
 static void update_principals(struct nodei_role_state *state)
 {
     for (struct nodei_principal *principal = state->principals, *next; principal;

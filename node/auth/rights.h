@@ -43,7 +43,7 @@ struct nodei_principal {
     /* The rest is private to node/auth. */
     _Atomic enum nodei_rights rights;
     unsigned refs;
-    bool ends_with_password;
+    bool ends_with_password;              /* the login also ends when the role's password changes */
     char hash[NODEI_HASH_LEN_MAX + 1];    /* of the password that was accepted */
     int64_t login_since_us;               /* as in struct nodei_role, at the time of the login */
     struct nodei_role_state *state;       /* NULL once the login has ended or the node stops */
@@ -56,8 +56,8 @@ struct nodei_principal *nodei_principal_acquire(struct nodei_principal *principa
 void nodei_principal_release(struct nodei_principal *principal);
 
 /* Returns the principal's rights. NULL stands for a caller that needs no role and has all rights:
- * the node itself, the holder of its token or of the cluster secret, and every client under
- * AllowAllAuthenticator. Any thread may call this while a reference is held. */
+ * the node itself, the holder of its HTTP bearer token or of the cluster secret, and every client
+ * under AllowAllAuthenticator. Any thread may call this while a reference is held. */
 enum nodei_rights nodei_principal_get_rights(const struct nodei_principal *principal);
 /* Returns BASE_E_UNAUTHORIZED unless the principal has the rights `needed`, which is ORDINARY or
  * SUPERUSER. NULL and threads are as for nodei_principal_get_rights(). */
@@ -74,7 +74,7 @@ bool nodei_principal_is_current(const struct nodei_principal *principal, uint64_
  * call that began the wait. */
 struct nodei_role_wait {
     void (*done)(struct nodei_role_wait *wait);
-    bool is_waiting;
+    bool is_waiting; /* true from the start of the wait until just before `done` is called */
 
     /* The rest is private to node/auth. */
     uint64_t since_ns; /* only a read that began at this time or later ends the wait */

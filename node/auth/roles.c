@@ -50,7 +50,7 @@ static int check_permission(const struct nodei_client *client, const char *permi
                         table.len ? "." : "", BASE_SLICE_ARG(table));
 }
 
-/* `table` is NULL if it has been dropped. */
+/* Checks one permission on `table`, which is NULL if the table has been dropped. */
 static int check_table(const struct nodei_client *client, const struct base_table *table,
                        const char *permission, struct base_err *err)
 {
@@ -101,6 +101,7 @@ static int may_change(const struct nodei_client *client, const struct cql_statem
 /* The maximum number of attempts if other clients concurrently create or drop the role. */
 enum { ATTEMPTS_MAX = 3 };
 
+/* The state of one CREATE, ALTER or DROP statement. `name` is the role that it names. */
 struct role_op {
     struct nodei_client *client;
     struct node *node;
@@ -108,13 +109,13 @@ struct role_op {
     char name[NODEI_ROLE_LEN_MAX + 1];
     /* The options of the statement. */
     bool has_password, has_hash, has_superuser, has_login, superuser, login;
-    char hash_text[NODEI_HASH_LEN_MAX + 1];
-    bool pending;
-    int attempts;
-    struct nodei_role_wait own_role;
-    struct nodei_lookup lookup;
+    char hash_text[NODEI_HASH_LEN_MAX + 1]; /* the value of HASHED PASSWORD */
+    bool pending;                           /* CQL_PENDING was returned */
+    int attempts;                           /* conditional writes that were not applied */
+    struct nodei_role_wait own_role;        /* waits for the read of the client's own role */
+    struct nodei_lookup lookup;             /* reads the named role */
     struct nodei_hash hash;
-    struct nodei_query query;
+    struct nodei_query query; /* writes the named role */
 };
 
 static enum cql_statement_kind kind_of(const struct role_op *op)
@@ -159,6 +160,8 @@ static enum cql_progress mark_pending(struct role_op *op)
 
 static enum cql_progress authorize_and_look_up(struct role_op *op);
 
+/* Processes the result of the conditional write. If it was not applied, starts again with the
+ * authorization, up to ATTEMPTS_MAX attempts. */
 static enum cql_progress write_take(struct role_op *op)
 {
     struct base_err *err = &op->admin->err;
@@ -240,6 +243,8 @@ static bool drops_default_role(const struct role_op *op)
     return kind_of(op) == CQL_DROP_ROLE && strcmp(op->name, NODEI_DEFAULT_ROLE) == 0;
 }
 
+/* Deletes the role's row. The default superuser gets a marker row instead, because it exists
+ * implicitly when it has no row. */
 static enum cql_progress write_drop(struct role_op *op)
 {
     const struct cql_value name = nodei_value_text(op->name);
@@ -256,8 +261,8 @@ static bool is_own_role(const struct role_op *op)
     return op->client->principal && strcmp(op->name, op->client->principal->role) == 0;
 }
 
-/* Checks the role's existence against the statement. On success, *go is false if IF EXISTS or IF
- * NOT EXISTS leaves nothing to write. */
+/* Checks the role's existence against the statement. On success, `go` is set to false if IF EXISTS
+ * or IF NOT EXISTS leaves nothing to write. */
 static int check_exists(struct role_op *op, bool *go)
 {
     const struct nodei_role *role = &op->lookup.role;
@@ -280,6 +285,8 @@ static int check_exists(struct role_op *op, bool *go)
     return BASE_OK;
 }
 
+/* Returns BASE_E_UNAUTHORIZED unless the client may run the statement. The messages match
+ * Cassandra's where it has one. */
 static int authorize_statement(struct role_op *op)
 {
     const struct nodei_principal *principal = op->client->principal;
@@ -323,6 +330,7 @@ static int check_open(struct role_op *op)
 
 /* The steps of a statement, from the last to the first. */
 
+/* Checks the role that was read against the statement, and starts the write if one is needed. */
 static enum cql_progress lookup_take(struct role_op *op)
 {
     bool go = false;
@@ -467,6 +475,8 @@ static int take_statement(struct role_op *op)
     return BASE_OK;
 }
 
+/* Executes a role or user statement. Returns CQL_DONE, or CQL_PENDING if admin->ready will be
+ * called. */
 static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
 {
     struct nodei_auth *auth = nodei_auth(client->node);

@@ -1,4 +1,5 @@
-/* SSTable block streaming: implements REPL_STORE_BLOCKS of the store port over lsm/. */
+/* SSTable block streaming: implements the REPL_STORE_BLOCKS operation of replication's storage
+ * interface (the store port) over lsm/. */
 #ifndef NODE_CLUSTER_BLOCKS_PORT_H
 #define NODE_CLUSTER_BLOCKS_PORT_H
 

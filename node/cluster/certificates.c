@@ -1,8 +1,9 @@
 /* The node's internode TLS configuration, and the monitoring of its listeners' certificates
  * (certificates.h).
  *
- * The log is derived from the degraded states, so the two cannot disagree. A state is logged when
- * it begins, when its cause changes, once an hour while it lasts, and when it ends. */
+ * The log is derived from the degraded states, which are the health problems that the node reports,
+ * so the two cannot disagree. A state is logged when it begins, when its cause changes, once an
+ * hour while it lasts, and when it ends. */
 #include "node/cluster/certificates.h"
 
 #include <stdio.h>
@@ -58,7 +59,8 @@ static const char *format_time(int64_t time_s, char text[TIME_TEXT_SIZE])
     return text;
 }
 
-/* The causes put the date before the path, because a long cause is truncated. */
+/* Reports a certificate that has expired, is not valid yet or expires soon. The causes put the date
+ * before the path, because a long cause is truncated. */
 static void report_validity(const char *listener, enum net_tls_file file,
                             const struct net_tls_validity *validity, int64_t now_s,
                             struct base_degraded *report)
@@ -97,8 +99,9 @@ static void report_status(const char *listener, const struct net_tls_status *sta
         report_validity(listener, NET_TLS_CA, &files[NET_TLS_CA], now_s, report);
 }
 
-/* Only the internode CA file must cover the node's own certificate: the other nodes verify it with
- * their copies of that file. The client CA file verifies clients, which may have another issuer. */
+/* Reports that the CA file does not trust the node's own certificate. Only the internode CA file
+ * must do so: the other nodes verify the certificate with their copies of that file. The client CA
+ * file verifies clients, which may have another issuer. */
 static void report_trust(enum nodei_listener listener, const struct net_tls_status *status,
                          struct base_degraded *report)
 {
@@ -109,6 +112,8 @@ static void report_trust(enum nodei_listener listener, const struct net_tls_stat
                           nodei_listener_names[listener], status->files[NET_TLS_CA].path);
 }
 
+/* Reloads the listener's files if they have changed, recomputes its degraded states and logs the
+ * changes. */
 static void check_listener(struct nodei_certificates *certificates, enum nodei_listener listener)
 {
     struct watched_listener *watched = &certificates->listeners[listener];

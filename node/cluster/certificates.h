@@ -1,7 +1,9 @@
 /* Monitoring of the listeners' certificates. Once a second, each TLS listener reloads files that
- * have changed; the result feeds the log, the degraded states and the metrics.
+ * have changed. The result feeds the log, the metrics and the node's reported health problems
+ * (base/health/degraded.h).
  *
- * All functions run on the thread that owns the cluster's parts (see cluster.c). */
+ * All functions run on the event loop thread or, while that is not running, on the thread that
+ * opens or closes the cluster. */
 #ifndef NODE_CLUSTER_CERTIFICATES_H
 #define NODE_CLUSTER_CERTIFICATES_H
 
@@ -29,7 +31,8 @@ void nodei_certificates_watch(struct nodei_cluster *cluster, enum nodei_listener
 void nodei_certificates_get_status(const struct nodei_cluster *cluster,
                                    enum nodei_listener listener, struct net_tls_status *out);
 
-/* Adds certificate_reload_failing, certificate_invalid and certificate_expiring where they hold. */
+/* Adds the states certificate_reload_failing, certificate_invalid and certificate_expiring to
+ * `report` if they apply to any listener. */
 void nodei_certificates_report_degraded(const struct nodei_cluster *cluster,
                                         struct base_degraded *report);
 

@@ -17,6 +17,7 @@
 #define CLIENT_ADDRESSES_KEY "natives"
 enum { VERSION = 1, BYTES_MAX = 1 << 20 };
 
+/* One member's CQL address, port and release version. */
 struct known {
     struct base_uuid host_id;
     struct repl_native native;
@@ -25,8 +26,8 @@ struct nodei_client_addresses {
     struct nodei_cluster *cluster;
     struct known *known;
     size_t count, cap;
-    bool changed, putting;
-    struct base_buf bytes;
+    bool changed, putting; /* the entries have unsaved changes; a write is in flight */
+    struct base_buf bytes; /* the encoded entries, which `put` writes to the catalog */
     struct repl_meta_op put;
 };
 
@@ -49,6 +50,7 @@ static int encode(const struct nodei_client_addresses *n, struct base_buf *out)
     return rc;
 }
 
+/* Decodes one entry. Returns false if it is malformed. */
 static bool get_known(struct base_reader *in, struct known *out)
 {
     struct base_slice host_id, address, release;
@@ -129,6 +131,7 @@ static void update_entry(struct nodei_client_addresses *n, struct base_uuid host
 
 static void put_done(struct repl_meta_op *op);
 
+/* Starts saving the cache if it has changed, unless a write is in flight or the node is closing. */
 static void write_changed(struct nodei_client_addresses *n)
 {
     struct nodei_cluster *cluster = n->cluster;

@@ -1,9 +1,11 @@
 /* The event loop thread of a clustered node, which runs replication/, the HTTP listener and the
- * internode connections. A coordinator-only node has neither the listener nor a store.
+ * internode connections. A coordinator-only node has neither the listener nor a store. This file
+ * implements most of the ports, the interfaces through which replication/ uses the clock, timers
+ * and the network.
  *
  * Invariants:
- *  1. While the loop thread runs, only it uses `repl`, `internode` and `server`. Before it
- *     starts they belong to the opening thread, and after it is joined to the closing thread.
+ *  1. While the loop thread runs, only it uses `repl`, `internode` and `server`. Before it starts
+ *     they belong to the opening thread, and after it is joined to the closing thread.
  *  2. The loop never blocks. Work that may block is in stages.c and server/http/api.c.
  *  3. Shutdown first refuses new peer requests, then waits until no port operation is pending, then
  *     calls repl_close, and then closes the rest. */
@@ -79,12 +81,15 @@ struct inbound {
     struct inbound *next;
 };
 
-/* Returns an empty name for a coordinator-only node that takes its first contact's data centre. */
+/* Returns the node's data centre. The name is empty for a coordinator-only node that takes its
+ * first contact's data centre. */
 static struct base_slice own_dc(const struct node *node)
 {
     return base_slice_str(node->location ? node->location->dc : nodei_snitch_dc(&node->settings));
 }
 
+/* Applies internode_compression, whose values are 0 (none), 1 (between data centres) and 2
+ * (all). */
 static bool should_compress(const struct nodei_cluster *cluster, struct base_uuid to)
 {
     const struct ring_state *ring = repl_ring(cluster->repl);
@@ -108,6 +113,7 @@ static int transport_send(struct repl_transport *t, struct base_slice address, s
                               should_compress(cluster, to), message);
 }
 
+/* Returns the wrapper to the free list. */
 static void inbound_free(struct nodei_cluster *cluster, struct inbound *in)
 {
     in->next = cluster->spare_inbound;
@@ -240,7 +246,8 @@ void nodei_cluster_refuse(struct nodei_cluster *cluster, const char *text)
         cluster->on_stage(cluster->on_stage_ctx, REPL_REFUSED);
 }
 
-/* Publishes a change of the replication stage to other threads, the services and the daemon. */
+/* Publishes a change of the node's lifecycle state (enum repl_stage) to other threads, the services
+ * and the daemon. */
 
 static void publish_stage(struct nodei_cluster *cluster)
 {
@@ -328,6 +335,8 @@ static void salvage_table(void *ctx, struct base_uuid table_id, bool keep)
     lsm_fences_salvage(((struct nodei_cluster *)ctx)->node->store, table_id, keep);
 }
 
+/* Tells replication that the store's fences have changed. A fence marks a token range in which this
+ * replica may have lost data. */
 static void report_fences(struct net_task *task)
 {
     struct nodei_cluster *cluster = BASE_CONTAINER(task, struct nodei_cluster, fences_task);
@@ -336,7 +345,7 @@ static void report_fences(struct net_task *task)
         repl_on_fences(cluster->repl);
 }
 
-/* Runs on any thread. */
+/* Schedules report_fences(), unless it is scheduled already. Runs on any thread. */
 static void on_fences_changed(void *ctx)
 {
     struct nodei_cluster *cluster = ctx;
@@ -344,6 +353,7 @@ static void on_fences_changed(void *ctx)
         nodei_cluster_post(cluster, &cluster->fences_task);
 }
 
+/* Updates the data size that gossip reports for this node, and rearms the timer. */
 static void on_load(struct net_timer *timer)
 {
     struct nodei_cluster *cluster = BASE_CONTAINER(timer, struct nodei_cluster, load_timer);
@@ -401,6 +411,7 @@ static int start_thread(struct nodei_cluster *cluster, struct base_err *err)
                                   strerror(rc));
 }
 
+/* A call of nodei_on_loop(). `done` is protected by the cluster's mutex. */
 struct on_loop {
     struct net_task task;
     struct nodei_cluster *cluster;
@@ -560,6 +571,9 @@ static int open_internode(struct nodei_cluster *cluster, struct base_err *err)
     return net_internode_open(&config, &cluster->internode, err);
 }
 
+/* Loads from the catalog the state with which replication starts. `initial` borrows the metadata
+ * log's acceptor state from `acceptor`. The caller releases the schema and the ring, also after a
+ * failure. */
 static int load_initial(struct node *node, struct repl_initial *initial, struct base_buf *acceptor,
                         struct base_err *err)
 {
@@ -690,6 +704,8 @@ static void announce_token(struct nodei_cluster *cluster)
                   cluster->node->dir, err.text);
 }
 
+/* Opens the components that a coordinator-only node lacks: the listener, the stages and the
+ * services' resources. */
 static int open_member(struct nodei_cluster *cluster, struct base_err *err)
 {
     struct node *node = cluster->node;
@@ -715,6 +731,8 @@ static int open_member(struct nodei_cluster *cluster, struct base_err *err)
     return rc;
 }
 
+/* Copies the current counter id from replication to the node, which saves it after a clean
+ * shutdown. */
 static void keep_counter_host(struct nodei_cluster *cluster)
 {
     static const struct base_uuid none;
@@ -734,7 +752,8 @@ static void close_parts(struct nodei_cluster *cluster)
     if (!cluster->node->coordinator_only)
         lsm_fences_watch(cluster->node->store, NULL, NULL);
     if (cluster->repl && atomic_load(&cluster->fences_posted))
-        repl_on_fences(cluster->repl); /* The counter shard must not outlive a loss. */
+        /* Deliver a pending fence first: the counter id must not be kept after a loss of data. */
+        repl_on_fences(cluster->repl);
     keep_counter_host(cluster);
     repl_close(cluster->repl);
     cluster->repl = NULL;

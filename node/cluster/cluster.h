@@ -1,8 +1,12 @@
-/* Cluster runtime: implements the ports of replication/ with sockets, the disk and threads.
+/* Cluster runtime: implements the ports (injected interfaces) of replication/ with sockets, the
+ * disk and threads.
  *
  * Replication, networking and HTTP run on the event loop thread. Operations that may block on the
- * disk run on the stage threads (stages.c). Sessions run on their callers' threads and post
- * requests to the loop. */
+ * disk run on the stages, which are worker threads with a queue each, as in Cassandra (stages.c).
+ * Sessions run on their callers' threads and post requests to the loop.
+ *
+ * The `stage` of struct nodei_cluster is unrelated: it is the node's lifecycle state, such as
+ * starting, joining or drained. */
 #ifndef NODE_CLUSTER_CLUSTER_H
 #define NODE_CLUSTER_CLUSTER_H
 
@@ -40,11 +44,13 @@ enum nodei_work_lane {
     NODEI_WORK_LANES
 };
 
+/* The session and the buffer with which one thread accesses the store. */
 struct nodei_writer {
     struct node *node;
     struct node_session *session;
     struct base_buf group; /* the combined mutations of several operations */
 };
+/* One stage: its thread and its queue. nodei_work.mutex protects the queue and the counters. */
 struct nodei_worker {
     struct nodei_work *work;
     enum nodei_work_lane lane;
@@ -53,13 +59,14 @@ struct nodei_worker {
     pthread_cond_t wake;
     struct repl_store_op *store_head, **store_end; /* queue of all stages but METADATA */
     struct repl_meta_op *meta_head, **meta_end;    /* queue of the METADATA stage */
-    uint64_t active, completed;
+    uint64_t active, completed; /* `active` counts the operations that are queued or running */
     uint64_t progress_ns; /* monotonic: when it last became active or completed an operation */
     /* Used only by the worker thread: */
     struct nodei_writer writer;
-    struct base_source *spare; /* a parked source, kept for reuse */
+    struct base_source *spare; /* a released read iterator, kept for reuse */
 };
-struct nodei_iteration { /* the writes of the current loop iteration */
+/* the writes of the current loop iteration; `hook` executes them at its end */
+struct nodei_iteration {
     struct net_hook hook;
     struct repl_store_op *first, **end;
     size_t count, bytes;
@@ -67,26 +74,30 @@ struct nodei_iteration { /* the writes of the current loop iteration */
     uint64_t began_ns;
     size_t writes, writes_before; /* in this iteration, and in the last one that had writes */
 };
+/* All stages of a node, and the results that they hand back to the event loop. */
 struct nodei_work {
     struct node *node;
     struct net_loop *loop;
-    struct repl_store store;
+    struct repl_store store; /* the storage and metadata interfaces that replication calls */
     struct repl_meta meta;
     pthread_mutex_t mutex;
     bool stopping;
     struct nodei_worker workers[NODEI_WORK_LANES];
+    /* completed operations whose callbacks have not run, newest first */
     struct repl_store_op *store_done;
     struct repl_meta_op *meta_done;
-    struct net_task done_task;
+    struct net_task done_task; /* runs those callbacks on the loop thread */
     bool done_posted;
     _Atomic uint64_t written_on_loop; /* number of writes executed on the loop thread */
     /* Used only by the loop thread: */
-    size_t pending, writes_on_stage; /* writes_on_stage: queued for or running on the write stage */
+    /* `pending` counts all operations that await their callbacks. `writes_on_stage` counts the
+     * writes that are queued for or running on the write stage. */
+    size_t pending, writes_on_stage;
     struct nodei_iteration iteration;
     struct repl_store_op *long_done, **long_done_end; /* long reads that await their callbacks */
-    uint64_t backoff_until_ns;
+    uint64_t backoff_until_ns; /* after a slow write, the loop itself does not write until then */
     struct nodei_writer writer;
-    struct base_source *spare; /* a parked source, kept for reuse */
+    struct base_source *spare; /* a released read iterator, kept for reuse */
 };
 /* Initializes the stages and the ports work->store and work->meta in a zeroed `work`. Threads start
  * on first use. Call nodei_work_close afterwards, even if this fails. */
@@ -115,7 +126,8 @@ void nodei_client_addresses_refresh(struct nodei_cluster *cluster);
 bool nodei_client_addresses_find(const struct nodei_cluster *cluster, struct base_uuid host_id,
                                  struct repl_native *out);
 
-/* A cached estimate of a table's average row and partition size, in bytes. */
+/* A cached estimate of a table's average row and partition size, in bytes. It expires at
+ * `until_ns`. */
 struct nodei_row_sizes {
     struct base_uuid table_id;
     uint64_t until_ns, row, partition;
@@ -124,7 +136,7 @@ struct nodei_row_sizes {
 /* The cluster secrets, which can be rotated while the node runs (secrets.c). */
 struct nodei_secrets {
     struct net_secrets known; /* the first one is used for outgoing handshakes */
-    struct net_stamp stamp;
+    struct net_stamp stamp;   /* detects changes to the secret file */
     struct net_timer reload_timer;
 };
 
@@ -137,14 +149,15 @@ struct nodei_cluster {
     struct net_internode *internode;
     struct repl *repl;
     struct nodei_work work;
-    struct base_clock iteration_clock;
-    struct repl_alarm alarm;
-    uint64_t alarm_due_ns; /* UINT64_MAX if the alarm is not set */
+    struct base_clock iteration_clock; /* its monotonic time is constant during a loop iteration */
+    struct repl_alarm alarm;           /* the wakeup timer that replication sets */
+    uint64_t alarm_due_ns;             /* UINT64_MAX if the alarm is not set */
     struct net_timer alarm_timer, close_timer, load_timer, scrubber_timer;
-    struct net_task fences_task; /* reports a change of the store's fences to `repl` */
+    /* Tells `repl` that the store's fences (token ranges that may have lost data) have changed. */
+    struct net_task fences_task;
     atomic_bool fences_posted;
     struct repl_transport transport;
-    struct inbound *spare_inbound;
+    struct inbound *spare_inbound;  /* free list of wrappers for incoming requests */
     bool is_daemon, serves_clients; /* serves_clients: over the native protocol */
     const struct nodei_service *services[NODEI_SERVICES_MAX + 1]; /* NULL-terminated */
     void *service_states[NODEI_SERVICES_MAX];                     /* indexed like `services` */
@@ -152,12 +165,14 @@ struct nodei_cluster {
     const struct nodei_client_view *view; /* NULL unless CQL clients are served */
     size_t changes_waiting; /* schema changes on a retry timer (node/session/backend_cluster.c) */
     struct nodei_read_admission read_admission;
-    struct nodei_long_work long_work;
+    struct nodei_long_work long_work;                /* the offload thread */
     struct nodei_row_sizes row_sizes[64];            /* cache indexed by table id */
     struct nodei_client_addresses *client_addresses; /* NULL on a coordinator-only node */
+    /* the listen host, and the HOST:PORT that is advertised to peers */
     char host[64], address[RING_ADDRESS_LEN_MAX + 1];
     uint16_t port;
-    bool announced;
+    bool announced; /* the location of the token file has been recorded for local programs */
+    /* authenticates local programs and peers that have no cluster secret */
     char token[NET_TOKEN_LEN + 1];
     struct nodei_secrets secrets;
     struct nodei_certificates *certificates; /* NULL on a coordinator-only node */
@@ -165,9 +180,9 @@ struct nodei_cluster {
     _Atomic int stage;                       /* enum repl_stage, for other threads */
     _Atomic uint64_t schema_recheck_ns;      /* repl_schema_check.recheck_ns, for all sessions */
     pthread_mutex_t mutex;
-    pthread_cond_t changed; /* signalled when `stage` changes or a nodei_on_loop call ends */
-    uint64_t close_deadline_ns;
-    unsigned leave_polls; /* idle shutdown polls that still found an unanswered request */
+    pthread_cond_t changed;     /* signalled when `stage` changes or a nodei_on_loop call ends */
+    uint64_t close_deadline_ns; /* monotonic; 0 until shutdown begins */
+    unsigned leave_polls;       /* idle shutdown polls that still found an unanswered request */
     void (*on_stage)(void *ctx, int stage); /* the daemon's callback; runs on the loop thread */
     void *on_stage_ctx;
     /* the `ringlet` program that runs this node; NULL if the node is embedded */
@@ -185,7 +200,7 @@ struct nodei_change {
     struct repl_change repl;
     struct net_timer timer;
     struct nodei_cluster *cluster;
-    uint64_t wait_limit_ns;
+    uint64_t wait_limit_ns; /* loop time after which `timer` no longer retries the change */
 };
 
 /* A transaction, executed on the loop thread. The caller keeps the struct alive until `done`, which

@@ -1,4 +1,5 @@
-/* The store's fences in replication's terms (fence_port.h). */
+/* Converts between the store's fences and those of replication/ (fence_port.h). A fence marks a
+ * token range of a table in which this replica may have lost data. */
 #include "node/cluster/fence_port.h"
 
 #include <stdlib.h>

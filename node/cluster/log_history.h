@@ -1,4 +1,5 @@
-/* The history of the metadata log (ring_entry_hash) in a cluster that is not fully upgraded. */
+/* Rebuilds the history of the metadata log, that is, the hashes of its recent entries, when the
+ * stored ring state lacks it. This happens in a cluster that is not fully upgraded. */
 #ifndef NODE_CLUSTER_LOG_HISTORY_H
 #define NODE_CLUSTER_LOG_HISTORY_H
 

@@ -12,6 +12,7 @@
 
 enum { STACK_SIZE = 1 << 20 }; /* enough for the parser's deepest recursion */
 
+/* Calls `done` for the oldest finished job. Runs on the loop thread. */
 static void run_done(struct net_task *task)
 {
     struct nodei_long_work *work = BASE_CONTAINER(task, struct nodei_long_work, task);

@@ -13,21 +13,24 @@ struct nodei_long_job {                       /* owned by the caller; must live 
     struct nodei_long_job *next;
     uint64_t turn;
 };
+/* The offload thread and its queues. `mutex` protects the queues, `turn`, `stopping` and
+ * `posted`. */
 struct nodei_long_work {
     struct net_loop *loop;
-    size_t pending; /* used only by the loop thread */
+    size_t pending; /* jobs that await `done`; used only by the loop thread */
     pthread_mutex_t mutex;
     pthread_cond_t wake;
     pthread_t thread;
     bool started, stopping, posted;
-    uint64_t turn;
+    uint64_t turn; /* tag of the job that was started last */
+    /* the jobs to run, and the finished jobs that await their callbacks */
     struct nodei_long_job *waiting, *done, **done_end;
-    struct net_task task;
+    struct net_task task; /* runs those callbacks; `posted` is set while it is scheduled */
 };
 
 void nodei_long_work_init(struct nodei_long_work *work, struct net_loop *loop);
-/* Queues `job`. *turn is the submitter's fair-queueing tag: initialize it to 0 and pass it with
- * every job. Returns false if the thread cannot be started. Call on the loop thread. */
+/* Queues `job`. `turn` points to the submitter's fair-queueing tag: initialize it to 0 and pass it
+ * with every job. Returns false if the thread cannot be started. Call on the loop thread. */
 BASE_MUST bool nodei_long_work_submit(struct nodei_long_work *work, struct nodei_long_job *job,
                                       uint64_t *turn);
 /* Joins the thread. No job may be pending. */

@@ -8,12 +8,15 @@
 #include "node/cluster/owned_ranges.h"
 #include "ring/members.h"
 
+/* Converts `count` pairs of bounds to token ranges. */
 static void set_tokens(const int64_t *bounds, size_t count, struct lsm_tokens *tokens)
 {
     for (size_t i = 0; i < count; i++)
         tokens[i] = (struct lsm_tokens){bounds[2 * i], bounds[2 * i + 1]};
 }
 
+/* Gives each table of the keyspace the ranges for which this node receives writes, those for which
+ * it serves reads, and the repair time that limits the purging of tombstones. */
 static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid host_id,
                                    const struct base_keyspace *keyspace, struct ring_state *ring)
 {

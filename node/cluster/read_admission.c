@@ -94,11 +94,14 @@ static void stop_waiting(struct nodei_read_admission *admission, struct nodei_re
 
 /* Memory budget. */
 
+/* Returns true if `bytes` more fit within `max`, or if nothing is held (invariant 2). */
 static bool fits(size_t held, size_t bytes, size_t max)
 {
     return held == 0 || (held <= max && bytes <= max - held);
 }
 
+/* Returns true if the total budget, the client's share and the client's own buffer all allow
+ * `bytes` more. */
 static bool has_budget(const struct nodei_read_admission *admission, struct nodei_reader *reader,
                        size_t bytes)
 {
@@ -158,7 +161,7 @@ bool nodei_read_step(struct nodei_read_admission *admission, struct nodei_read_t
         return true;
     uint64_t iteration_ns = net_loop_now(admission->loop).ns;
     bool fresh =
-        reader->iteration_ns != iteration_ns; /* a client gets STEPS rows in every iteration */
+        reader->iteration_ns != iteration_ns; /* a client gets `STEPS` rows in every iteration */
     reader->iteration_ns = iteration_ns;
     if (fresh || !is_time_slice_over(admission))
         return true;

@@ -6,7 +6,8 @@
  * FIFO order. Small reads may exceed `bytes_max` by a quarter, so that they proceed while full
  * pages queue. A client that does not consume its responses gets no further reads admitted.
  *
- * CPU time is shared too: a client's reads yield once a loop iteration has run for TURN_NS.
+ * CPU time is shared too: a client's reads yield once a loop iteration has used up its time slice
+ * of 300 µs.
  *
  * All functions run on the loop thread. */
 #ifndef NODE_CLUSTER_READ_ADMISSION_H
@@ -22,11 +23,12 @@ struct nodei_reader {
     /* true if the client can buffer `bytes` more */
     bool (*may_read)(struct nodei_reader *reader, size_t bytes);
     struct nodei_reader *next; /* next waiting client */
+    /* the client's waiting reads, in the order in which they resume */
     struct nodei_read_ticket *waiting, **waiting_end;
-    bool queued;
-    size_t held;
+    bool queued;           /* the client is in the list of waiting clients */
+    size_t held;           /* bytes reserved by all of the client's reads */
     uint64_t iteration_ns; /* start of the loop iteration in which `steps` was last checked */
-    uint32_t steps;
+    uint32_t steps;        /* rows processed; the clock is checked only every few rows */
 };
 /* The state of one read, owned by the caller. Zero it and set `reader` and `go`. */
 struct nodei_read_ticket {
@@ -34,16 +36,20 @@ struct nodei_read_ticket {
     void (*go)(struct nodei_read_ticket *ticket); /* the wait has ended: repeat the call */
     struct nodei_read_ticket *next;
     size_t wanted; /* bytes that it waits for; 0 if it has only yielded */
-    size_t held;
+    size_t held;   /* bytes reserved by this read */
+    /* `waits` is set while the read is in its client's queue. The other two are set when it is
+     * resumed: `admitted` lets the repeated nodei_read_enter() succeed without a check, and
+     * `goes_on` does the same for the next nodei_read_page(). */
     bool waits, admitted, goes_on;
 };
 struct nodei_read_admission {
     struct net_loop *loop;
     struct base_clock *clock;
-    size_t bytes_max, held;
+    size_t bytes_max, held; /* the budget, and the bytes reserved by all reads */
+    /* the clients that have waiting reads, in round-robin order */
     struct nodei_reader *waiting, **waiting_end;
-    size_t waiting_count; /* number of waiting reads */
-    struct net_timer again;
+    size_t waiting_count;   /* number of waiting reads */
+    struct net_timer again; /* resumes waiting reads */
 };
 
 void nodei_read_admission_init(struct nodei_read_admission *admission, struct net_loop *loop,

@@ -36,6 +36,8 @@ static bool is_any_removed(const struct net_secrets *before, const struct net_se
     return false;
 }
 
+/* Reloads the secret file if it has changed. Ends all peer sessions if a secret has been
+ * removed. */
 static void reload_timer(struct net_timer *timer)
 {
     struct nodei_cluster *cluster =

@@ -90,6 +90,8 @@ static bool start_lookup(struct nodei_seeds *s)
     return true;
 }
 
+/* Starts a lookup if replication needs seeds, or publishes the result of the lookup once it has
+ * ended. */
 static void on_timer(struct net_timer *timer)
 {
     struct nodei_seeds *s = BASE_CONTAINER(timer, struct nodei_seeds, timer);

@@ -17,9 +17,10 @@ BASE_MUST int nodei_seeds_list(const struct node *node, struct base_arena *arena
  * must not form a cluster before it has asked all of their addresses. Returns NOMEM on failure. */
 BASE_MUST int nodei_seeds_open(struct nodei_cluster *cluster, const struct base_slice *seeds,
                                size_t count, struct base_err *err);
-/* On the loop: begins to resolve the names periodically, whenever replication needs seeds. */
+/* Begins to resolve the names periodically, whenever replication needs seeds. Call on the loop
+ * thread. */
 void nodei_seeds_watch(struct nodei_cluster *cluster);
-/* Does not wait for a lookup in progress. */
+/* Stops resolving and releases cluster->seeds. Does not wait for a lookup in progress. */
 void nodei_seeds_close(struct nodei_cluster *cluster);
 
 #endif

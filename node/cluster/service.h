@@ -28,7 +28,8 @@ struct nodei_service {
      * acquires the service's resources. */
     int (*check)(struct nodei_cluster *cluster, struct base_err *err);
     int (*open)(struct nodei_cluster *cluster, struct base_err *err);
-    /* Called when the node's stage, the metadata snapshot or a member's liveness has changed. */
+    /* Called when the node's lifecycle state (enum repl_stage), the metadata snapshot or a member's
+     * liveness has changed. */
     void (*on_state_change)(struct nodei_cluster *cluster);
     /* Called when the node has become a member, after that is published to other threads. */
     void (*on_member)(struct nodei_cluster *cluster);

@@ -49,6 +49,7 @@ static const struct {
     [NODEI_WORK_BLOCKS] = {"StreamStage", "ringlet-blocks"},
 };
 
+/* Returns the stage that executes the operation. */
 static enum nodei_work_lane lane_of(const struct repl_store_op *op)
 {
     bool is_long = (op->kind == REPL_STORE_READ && !op->is_short) ||
@@ -69,6 +70,8 @@ static void end_store_op(struct nodei_work *work, struct repl_store_op *op)
     op->done(op);
 }
 
+/* Runs the callbacks of completed long reads for at most LONG_NS, and leaves the rest to the next
+ * loop iteration (invariant 2). */
 static void run_long_done(struct nodei_work *work)
 {
     const uint64_t iteration_ns = net_loop_now(work->loop).ns;
@@ -90,6 +93,7 @@ static void run_long_done(struct nodei_work *work)
         net_loop_post(work->loop, &work->done_task);
 }
 
+/* Runs the callbacks of the operations that the stages have completed. */
 static void run_done(struct net_task *task)
 {
     struct nodei_work *work = BASE_CONTAINER(task, struct nodei_work, done_task);
@@ -195,6 +199,7 @@ static bool applies_to_each_write(int rc)
     return rc == BASE_OK || rc == BASE_E_STOPPED || rc == BASE_E_IO;
 }
 
+/* Gives the group's result to each of its writes, from `first` up to `end` (exclusive). */
 static void end_group(struct repl_store_op *first, const struct repl_store_op *end, int rc,
                       const struct base_err *err)
 {
@@ -205,6 +210,8 @@ static void end_group(struct repl_store_op *first, const struct repl_store_op *e
     }
 }
 
+/* Writes the first group of the list (invariant 3), and returns the first operation that
+ * remains. */
 static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl_store_op *first)
 {
     struct base_slice group;
@@ -227,8 +234,9 @@ static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl
 
 /* Reads. */
 
-/* Executes a read with the calling thread's own session and parked source. Do not call this for an
- * operation marked `unwanted`: its table and schema snapshot may be gone. */
+/* Executes a read with the calling thread's own session. `spare` holds that thread's released read
+ * iterator, which is reused. Do not call this for an operation marked `unwanted`: its table and
+ * schema snapshot may be gone. */
 static void execute_read(struct node *node, struct node_session *session,
                          struct base_source **spare, struct repl_store_op *op)
 {
@@ -276,6 +284,8 @@ static void sync_store(struct nodei_worker *worker, struct repl_store_op *op)
     nodei_leave(worker->writer.session);
 }
 
+/* Creates or removes a fence, which marks a token range in which this replica may have lost
+ * data. */
 static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter(worker->writer.session);
@@ -283,6 +293,7 @@ static void change_fence(struct nodei_worker *worker, struct repl_store_op *op)
     nodei_leave(worker->writer.session);
 }
 
+/* Executes REPL_STORE_COUNT with the table's secondary indexes. */
 static void count(struct nodei_worker *worker, struct repl_store_op *op)
 {
     nodei_enter(worker->writer.session);
@@ -293,6 +304,7 @@ static void count(struct nodei_worker *worker, struct repl_store_op *op)
     nodei_leave(worker->writer.session);
 }
 
+/* Records the beginning or the end of an incremental repair in the store. */
 static void repair(struct nodei_worker *worker, struct repl_store_op *op)
 {
     struct lsm_store *store = worker->work->node->store;
@@ -333,6 +345,8 @@ static struct repl_store_op *run_store_op(struct nodei_worker *worker, struct re
 
 /* Metadata. */
 
+/* Appends the metadata log entries from op->epoch on to op->buf, up to op->bytes_max. The first
+ * entry is appended whatever its size. */
 static int read_log(struct node *node, struct repl_meta_op *op)
 {
     struct base_buf entry;
@@ -525,6 +539,8 @@ static struct repl_store_op *write_on_loop(struct nodei_work *work, struct repl_
     return end;
 }
 
+/* Executes the writes of the iteration that is ending, on the loop thread if possible and otherwise
+ * on the write stage (invariant 4). */
 static void flush_iteration_writes(struct net_hook *hook)
 {
     struct nodei_work *work = BASE_CONTAINER(hook, struct nodei_work, iteration.hook);

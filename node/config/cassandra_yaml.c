@@ -316,6 +316,7 @@ static const char *normalize_value(const char *value)
     return dot && dot[1] >= 'A' && dot[1] <= 'Z' ? dot + 1 : value;
 }
 
+/* Returns true if `value` matches `list`, which is a rule's `accepted` or `warned`. */
 static bool has_value(const char *list, const char *value)
 {
     struct base_slice word;

@@ -15,7 +15,7 @@ struct node_option {
 /* What a client presents to a cluster. The fields are paths; NULL means that none was given. */
 struct node_credentials {
     /* The cluster secret, or for cassandra:// the password. Without it, the internode protocol uses
-     * the token that a node of this user registered for the endpoint. */
+     * the authentication token that a node of this user registered for the endpoint. */
     const char *secret_file;
     const char *ca;                /* PEM; NULL selects the system's authorities */
     const char *certificate, *key; /* PEM, for mutual TLS */

@@ -162,6 +162,8 @@ static bool parse_number(struct base_slice text, unsigned min, unsigned max, uns
     return text.len && n >= min && n <= max;
 }
 
+/* Applies one NAME=VALUE of the URL's query. Returns false if the name is unknown or the value is
+ * invalid. */
 static bool set_option(struct node_location *out, struct base_slice name, struct base_slice value)
 {
     if (base_slice_equal(name, base_slice_str("dc")))
@@ -198,6 +200,7 @@ static int format_options(const struct node_location *location, struct base_buf 
     return rc;
 }
 
+/* Builds the canonical URL in out->url. */
 static int format_url(struct node_location *out, const struct scheme *scheme, struct base_err *err)
 {
     struct base_buf url;

@@ -14,11 +14,11 @@
 enum nodei_option_kind {
     NODEI_KIND_TEXT,
     NODEI_KIND_NUMBER,
-    NODEI_KIND_SIZE,
-    NODEI_KIND_RATE,
-    NODEI_KIND_DURATION,
-    NODEI_KIND_WORD,
-    NODEI_KIND_SET /* one or more of `words`; the value has a bit for each */
+    NODEI_KIND_SIZE,     /* stored in bytes */
+    NODEI_KIND_RATE,     /* stored in bytes per second */
+    NODEI_KIND_DURATION, /* stored in nanoseconds */
+    NODEI_KIND_WORD,     /* one of `words` */
+    NODEI_KIND_SET       /* one or more of `words`; the value has a bit for each */
 };
 
 struct nodei_option {

@@ -1,6 +1,18 @@
 /* The table of configuration options. An option has its cassandra.yaml name if it does the same
  * thing. The table drives parsing, printing, comparison, `ringlet config` and the option reference
- * in docs/operations.md. */
+ * in docs/operations.md. The columns of a row are name, alias, kind, field, minimum, maximum,
+ * default, permitted words and description.
+ *
+ * Terms in the descriptions:
+ *  - A "standalone store" is a data directory that belongs to no cluster, typically embedded in an
+ *    application.
+ *  - "SQL connections" are SQLite connections that use a cluster through Ringlet's extension.
+ *  - To "fence" a table is to mark it as possibly having lost data, which blocks local reads until
+ *    the rows are fetched from other replicas or scrub accepts the loss. A member of a cluster with
+ *    other nodes therefore opens a corrupt commit log regardless of `commitlog_salvage`.
+ *  - At the in-flight limits of the native transport, the node stops reading from the clients'
+ *    sockets. A client can ask at STARTUP (THROW_ON_OVERLOAD) to get an Overloaded error at the
+ *    request limit instead. */
 #include "lsm/lsm.h"
 #include "node/config/option.h"
 #include "node/config/settings.h"
@@ -287,7 +299,10 @@ const struct nodei_option nodei_options[] = {
 };
 const size_t nodei_option_count = BASE_COUNT(nodei_options);
 
-/* An option is unsafe unless it is listed here. List one only if a standalone store uses it and no
+/* The options that the ringlet.yaml of an untrusted data directory may set, each with its largest
+ * permitted value. A limit of 0 permits any valid value.
+ *
+ * An option is unsafe unless it is listed here. List one only if a standalone store uses it and no
  * value up to the limit can make the process listen, connect, use another path or exhaust the
  * machine. docs/operations.md, "Untrusted data directories", repeats this list. */
 const struct nodei_safe_option nodei_safe_options[] = {

@@ -7,8 +7,8 @@
 #include "node/config/settings.h"
 #include "node/config/snitch.h"
 
-/* In a cluster a COMMIT is one logged batch, which is stored whole in the batchlog of two more
- * nodes. */
+/* The largest transaction in a cluster, in bytes. There a COMMIT is one logged batch, which is
+ * stored whole in the batchlog of two more nodes. */
 #define CLUSTER_TRANSACTION_MAX (16u << 20)
 
 /* `of` holds the source that last changed each option, indexed like nodei_options. `before` holds
@@ -18,6 +18,7 @@ struct nodei_sources {
     const char *of[NODEI_OPTIONS_MAX];
 };
 
+/* Attributes to `source` every option whose value has changed since the previous call. */
 static void note_source(struct nodei_sources *sources, const struct nodei_settings *now,
                         const char *source)
 {

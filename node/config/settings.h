@@ -34,8 +34,8 @@ struct nodei_settings {
      * (empty: rpc_address). */
     char rpc_address[64], broadcast_rpc_address[64];
     uint64_t start_native_transport, native_transport_port;
-    uint64_t cassandra_metric_names;
-    uint64_t serves_cql;                                                 /* `cql` was set */
+    uint64_t cassandra_metric_names; /* /metrics also has the names of Cassandra's JMX exporter */
+    uint64_t serves_cql;             /* `cql` was set */
     uint64_t native_connections_max, native_connections_per_address_max; /* 0: no limit */
     /* Limits per client address; 0 selects half of the total limit. */
     uint64_t native_request_data_per_address_max, native_response_data_per_address_max;
@@ -43,9 +43,9 @@ struct nodei_settings {
     uint64_t native_frame_size_max, native_idle_timeout_ns, prepared_statements_size;
     char client_certificate[1024], client_key[1024], client_ca[1024];
     uint64_t client_encryption, client_encryption_optional, client_auth;
-    uint64_t authenticator; /* odd values select PasswordAuthenticator */
-    uint64_t allow_all_beyond_loopback;
-    uint64_t roles_validity_ns; /* how long credentials and roles are cached */
+    uint64_t authenticator;             /* odd values select PasswordAuthenticator */
+    uint64_t allow_all_beyond_loopback; /* AllowAllAuthenticator may serve a non-loopback address */
+    uint64_t roles_validity_ns;         /* how long credentials and roles are cached */
     uint64_t memtable_space, file_cache_size;
     uint64_t commitlog_sync; /* enum lsm_sync */
     uint64_t commitlog_sync_period_ns, commitlog_segment_size, commitlog_total_space;
@@ -53,10 +53,12 @@ struct nodei_settings {
     uint64_t transaction_size_max;
     /* Thresholds for CQL batches. */
     uint64_t batch_size_warn, batch_size_fail, unlogged_batch_partitions_warn;
+    /* Limits on how far an explicit write timestamp may be ahead of or behind the clock; 0:
+     * disabled. */
     uint64_t ts_ahead_warn_ns, ts_ahead_fail_ns, ts_behind_warn_ns, ts_behind_fail_ns;
     uint64_t clock_warn_ns, clock_fail_ns; /* offset from cluster time; 0: disabled */
     uint64_t write_request_timeout_ns;
-    char logging_levels[512]; /* part=LEVEL,... (see base/log.h) */
+    char logging_levels[512]; /* LOGGER=LEVEL,... (see base/log.h) */
     char otlp_endpoint[1024]; /* URL; empty: none */
     char ignored[8192];       /* ignored cassandra.yaml options, as "a, b" */
     char unenforced[1024];    /* likewise, the options that are logged as warnings */
@@ -83,6 +85,7 @@ bool nodei_is_unimplemented_option(const char *name);
  * the node does not provide. */
 BASE_MUST int nodei_check_unimplemented_option(struct nodei_settings *settings, const char *name,
                                                const char *value, struct base_err *err);
+/* Logs the options that are recorded in `ignored` and `unenforced`. */
 void nodei_log_unimplemented_options(struct base_log *log, const struct nodei_settings *settings);
 /* Returns true if the option takes a list, which nodei_settings_set expects as "a,b". */
 bool nodei_settings_takes_list(const char *name);

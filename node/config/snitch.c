@@ -98,7 +98,8 @@ struct imds {
     char response[RESPONSE_LEN_MAX + 1];
 };
 
-/* Succeeds only if the response has status 200 and is one word of printable ASCII. */
+/* Sends a request and stores the body in imds->response. Succeeds only if the response has status
+ * 200 and is one word of printable ASCII. */
 static int send_request(struct imds *imds, const char *method, const char *path,
                         struct base_err *err)
 {

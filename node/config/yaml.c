@@ -40,6 +40,7 @@ static int next(struct file *f, struct base_err *err)
     return BASE_OK;
 }
 
+/* Returns the text of the current scalar event, or NULL if it contains a NUL byte. */
 static const char *scalar(const struct file *f)
 {
     const char *text = (const char *)f->event.data.scalar.value;

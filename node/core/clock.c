@@ -1,5 +1,6 @@
-/* The node's clocks, which return trusted time (base/timestamp/trusted_time.h). The reference is in
- * shared memory, so processes that are attached to the directory's owner use it too. */
+/* The node's clocks, which return trusted time: the wall clock, checked against a reference time
+ * (base/timestamp/trusted_time.h). The reference is in shared memory, so the processes that are
+ * attached to the data directory's owner use it too. */
 #include "base/timestamp/trusted_time.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -22,7 +23,8 @@ static struct base_wall_us read_trusted_time(struct base_clock *clock)
     return now;
 }
 
-/* The store uses the time only to expire cells and purge tombstones. At time 0 it does neither. */
+/* Returns 0 while the reference is unconfirmed. The store uses the time only to expire cells and
+ * purge tombstones, and at time 0 it does neither. */
 static struct base_wall_us read_store_time(struct base_clock *clock)
 {
     struct node *node = BASE_CONTAINER(clock, struct node, store_clock);

@@ -62,7 +62,9 @@ struct nodei_shared_state {
     _Atomic uint64_t tolerance_us; /* the owner's clock_offset_fail_threshold */
 };
 #define NODEI_EPOCH_UNKNOWN UINT64_MAX
-/* Operations that are forwarded when another process owns the directory (node/ipc/client.c). */
+/* Operations that are forwarded when another process owns the directory (node/ipc/client.c). The
+ * owner is the process that holds the directory's lock and runs its store. Other processes attach
+ * to it and send it their requests. */
 struct nodei_remote_owner_ops {
     void (*follow_schema)(struct node *node); /* called when the owner's epoch differs */
     void (*renew_timestamps)(struct node *node);
@@ -70,6 +72,9 @@ struct nodei_remote_owner_ops {
                  struct base_buf *json, struct base_err *err);
 };
 
+/* The persisted upper bounds on issued write timestamps, which keep timestamps increasing across
+ * restarts. The short limit is in an unsynced file and survives a crash of the process. The durable
+ * limit is in the catalog and survives a crash of the machine. */
 struct nodei_timestamps {
     atomic_bool renewal_posted;
     pthread_mutex_t mutex; /* held while the short limit is renewed */
@@ -78,7 +83,7 @@ struct nodei_timestamps {
     _Atomic int64_t short_us, durable_us; /* persisted limits (base/timestamp/timestamp.h) */
     uint64_t boot;                        /* a hash of the kernel's boot id; 0: unknown */
     _Atomic uint64_t lease_end_ns;        /* monotonic time of the next request to the owner */
-    struct base_job renewal;
+    struct base_job renewal;              /* renews the durable limit in the background */
 };
 /* Reads the limits and waits until the clock has passed them (base/timestamp/timestamp.h). The
  * clock, catalog and executor of the node must be open. */
@@ -92,7 +97,7 @@ void nodei_timestamps_renew(struct node *node);
  * read a clock that the node's peers have not confirmed. Thread-safe. */
 int64_t nodei_take_sequence(struct node *node);
 
-/* Trusted time (clock.c). */
+/* Trusted time (clock.c): the wall clock, checked against a reference time. */
 
 /* Sets up `clock` and `store_clock`. They can be read once `shared_state` is set. */
 void nodei_clocks_init(struct node *node);
@@ -120,6 +125,7 @@ void nodei_counter_id_close(struct node *node);
 enum nodei_state { NODEI_OPENING, NODEI_OPEN, NODEI_CLOSING };
 
 #define NODEI_CONDITION_LOCKS 64
+/* One open data directory, or one client of a cluster. All callers in a process share it. */
 struct node {
     const struct nodei_lifecycle *life;
     /* Protected by the registry's mutex: */
@@ -129,7 +135,7 @@ struct node {
     dev_t dir_dev; /* with dir_ino, identifies the directory under any path */
     ino_t dir_ino;
     atomic_bool forked; /* unusable in this child, as is a parent's temporary node */
-    unsigned age;       /* number of forks; a fork invalidates open reads */
+    unsigned age;       /* number of forks, after each of which open reads are invalid */
 
     char *dir;                      /* the canonical path, or the URL of `location` */
     struct node_location *location; /* owned; NULL unless the node is a client of a cluster */
@@ -138,8 +144,8 @@ struct node {
     /* The options passed by the caller, excluding defaults and files, as NUL-terminated name=value
      * strings. */
     struct base_buf options_given;
-    bool temporary;
-    int lock_fd;
+    bool temporary; /* the directory is removed at the last release */
+    int lock_fd;    /* holds the directory's lock, or is -1 */
     struct nodei_settings settings;
     struct cql_limits cql_limits; /* derived from `settings` */
     struct base_log *log;
@@ -147,6 +153,8 @@ struct node {
     const struct nodei_service *const *services; /* likewise; NULL if coordinator_only */
     struct base_fs *fs;
     struct base_clock *clock; /* returns trusted time (clock.c) */
+    /* `clock` points to the first. The second is the store's, and returns 0 while the time is
+     * unconfirmed, so that nothing expires. */
     struct base_clock trusted_clock, store_clock;
     struct base_random *random;
     struct base_executor *executor;
@@ -155,7 +163,7 @@ struct node {
     struct cat_identity identity;
     struct base_mono_ns started;
     struct nodei_timestamps timestamps;
-    struct nodei_counter_id counting;
+    struct nodei_counter_id counting; /* the host id under which this node updates counters */
 
     pthread_mutex_t ddl_mutex; /* serializes schema changes; held during I/O */
     /* Work deferred because the disk was full (schema.c). Modified under ddl_mutex. */
@@ -199,7 +207,8 @@ struct node {
     /* Reading without owning the directory (docs/decisions/0041): */
     atomic_bool is_reader;   /* the node does not become the owner before node_enable_writes */
     atomic_bool reads_files; /* no owner is reachable; reads use a secondary instance */
-    bool is_secondary;       /* this is such an instance: its catalog and store are read-only */
+    /* This is a secondary instance, as in RocksDB: it opens the catalog and the store read-only. */
+    bool is_secondary;
     /* Write-locked, also during I/O, while the store changes owner. Code that uses the store
      * outside a session takes the read lock. */
     pthread_rwlock_t owner_lock;
@@ -283,28 +292,30 @@ struct nodei_write_checks {
     struct base_err abort_cause;                              /* valid while txn.aborted is set */
 };
 
-struct nodei_savepoint { /* a savepoint */
+struct nodei_savepoint { /* the state that ROLLBACK TO restores */
     int level;
     size_t len, count;     /* bytes and mutations in the transaction's buffer */
     uint64_t overlay_mark; /* valid once the overlay has reached len */
     struct nodei_tally tally;
 };
 
+/* A session's transaction, which buffers its writes until the commit. */
 struct nodei_txn {
     bool open;
     bool durable;        /* a written keyspace has durable_writes */
     struct base_buf buf; /* encoded mutations, in order */
-    size_t count;
+    size_t count;        /* number of mutations */
     /* The first write, if it came in a reference-counted buffer. It is included in `count` but has
      * not been copied to `buf` yet. */
     struct base_shared *first;
     struct base_slice first_mutations;
-    int consistency; /* in a cluster: the strongest level of any write */
-    bool counts;     /* the writes are counter updates */
-    struct nodei_savepoint *marks;
+    int consistency;               /* in a cluster: the strongest level of any write */
+    bool counts;                   /* the writes are counter updates */
+    struct nodei_savepoint *marks; /* the open savepoints */
     size_t mark_count, mark_cap;
-    struct lsm_overlay *overlay; /* NULL until the transaction's first read */
-    size_t overlay_upto;         /* bytes of `buf` applied to the overlay */
+    /* lets reads see the buffered writes; NULL until the transaction's first read */
+    struct lsm_overlay *overlay;
+    size_t overlay_upto; /* bytes of `buf` applied to the overlay */
     /* Offsets in buf of the inserts that require their row to be absent (node_insert_if_absent). */
     size_t *guards;
     size_t guard_count, guard_cap;
@@ -328,12 +339,12 @@ struct node_session {
     _Atomic uint64_t inside;
     struct nodei_table_ref refs[NODEI_TABLE_REFS];
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
-    bool (*interrupted)(void *ctx);
+    bool (*interrupted)(void *ctx); /* returns true to cancel the current operation; may be NULL */
     void *interrupt_ctx;
     int (*check_write)(void *ctx, struct base_err *err); /* may be NULL */
     void *check_write_ctx;
-    bool is_callers; /* created by a caller and holds a node reference; false if internal */
-    bool unlogged;
+    bool is_callers;      /* created by a caller and holds a node reference; false if internal */
+    bool unlogged;        /* commits are unlogged batches (node_session_set_batch()) */
     uint64_t write_epoch; /* standalone: the schema epoch when the current write began, or 0 */
     bool has_locks; /* standalone: holds the condition_mutexes of the partitions being accessed */
     size_t open_reads;
@@ -393,10 +404,10 @@ struct nodei_ring_change {
     const struct base_schema *schema_before, *schema_after;
     struct ring_state *ring_before, *ring_after;
 };
-/* Removes stale rows from the ranges that the node gains, and sets aside the files of a node that
- * is excluded from repair (node/core/stale_data.c). Call it before the change is recorded, because
- * after a crash the old rows could not be distinguished from new ones. It may wait for a major
- * compaction. */
+/* Removes stale rows from the ranges that the node gains. If the node is excluded from repair,
+ * preserves its files in a separate directory for the operator (node/core/stale_data.c). Call it
+ * before the change is recorded, because after a crash the old rows could not be distinguished from
+ * new ones. It may wait for a major compaction. */
 BASE_MUST int nodei_discard_before_change(const struct nodei_ring_change *change,
                                           struct base_err *err);
 /* Removes the rows that a node must fetch again because it is excluded from repair. Call it after

@@ -55,6 +55,8 @@ static uint64_t fingerprint_store(const struct node *node)
     return stamp;
 }
 
+/* Encodes the saved record: the id, the node's generation (start count) and the store's
+ * fingerprint. */
 static void put_value(const struct node *node, uint8_t out[VALUE_LEN])
 {
     memcpy(out, node->counting.host.b, 16);

@@ -19,7 +19,7 @@ struct node;
 struct nodei_progress {
     struct base_uuid host_id; /* zero: nothing is recorded */
     uint64_t epoch;           /* the last metadata log entry applied to the store */
-    uint64_t log_end;         /* lsm_get_log_end at the last clean stop */
+    uint64_t log_end; /* the end of the commit log (lsm_get_log_end) at the last clean stop */
 };
 
 /* Returns what is recorded, or zeros. */

@@ -218,6 +218,8 @@ static struct node *find_open_node(const struct identity *id)
     }
 }
 
+/* Resolves the settings and starts a node that is registered as OPENING. On failure, unregisters
+ * and frees it. The caller does not hold the registry's mutex. */
 static int start_node(struct node *node, const struct node_config *config,
                       const struct nodei_daemon *daemon, struct base_err *err)
 {

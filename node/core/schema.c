@@ -134,6 +134,7 @@ void nodei_store_options_init(struct node *node, const char *dir, struct lsm_opt
     options->cache_size_max = node->settings.file_cache_size;
 }
 
+/* `gone` describes the table's dropped columns. */
 void nodei_table_desc(const struct base_table *table, char *name_text, struct lsm_table_desc *out)
 {
     const struct base_table_options *o = &table->options;
@@ -382,7 +383,8 @@ static enum base_step retry_truncation(struct base_job *job)
 {
     struct node *node = BASE_CONTAINER(job, struct node, truncation_job);
     struct base_err err = {0};
-    if (pthread_mutex_trylock(&node->ddl_mutex) != 0) /* its holder may be waiting for this lane */
+    /* its holder may be waiting for this thread */
+    if (pthread_mutex_trylock(&node->ddl_mutex) != 0)
         return BASE_STEP_WAIT;
     const bool is_done = finish_truncation(node, &err) == BASE_OK;
     node->is_truncation_posted = !is_done;
@@ -636,6 +638,8 @@ static int install_follow(struct node *node, const struct base_schema *before,
     return rc;
 }
 
+/* Installs a checkpoint: replaces the catalog's log with `after` and `ring`, updates the store's
+ * tables and publishes `after`. The caller holds ddl_mutex. */
 static int install(struct node *node, struct base_schema *after, struct base_slice ring,
                    struct base_err *err)
 {

@@ -8,7 +8,8 @@
  * Invariants:
  *  1. Stale rows are removed before the node accepts a new write for their range.
  *  2. The rows of a range for which this node serves reads are never stale.
- *  3. Rows that may exist nowhere else are set aside before they are removed. */
+ *  3. Rows that may exist nowhere else are set aside before they are removed: their files are
+ *     linked into a separate directory, from which an operator can recover them. */
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -39,6 +40,7 @@ static void stale_ranges_fini(struct stale_ranges *found)
     free(found->excluded.ranges);
 }
 
+/* Appends the range (after, upto], merging it with the last one if they are adjacent. */
 static int add_range(struct token_set *set, int64_t after, int64_t upto)
 {
     if (set->count && set->ranges[set->count - 1].upto == after) {
@@ -86,6 +88,8 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
     return rc;
 }
 
+/* Classifies this node's ranges of one keyspace. The caller frees `out` with stale_ranges_fini(),
+ * also after a failure. */
 static int find_stale_ranges(const struct nodei_ring_change *change,
                              const struct base_keyspace *old_keyspace,
                              const struct base_keyspace *keyspace, struct stale_ranges *out,
@@ -129,6 +133,8 @@ static int discard(const struct nodei_ring_change *change, const struct base_key
                                          BASE_SLICE_ARG(keyspace->name));
 }
 
+/* Preserves the keyspace's files that have rows in `set` (invariant 3), and logs `reason` for each
+ * affected table. */
 static int set_aside(const struct nodei_ring_change *change, const struct base_keyspace *keyspace,
                      const struct token_set *set, const char *reason, struct base_err *err)
 {
@@ -154,6 +160,8 @@ static bool is_member_excluded(const struct ring_state *ring, struct base_uuid h
     return member >= 0 && ring->members[member].excluded;
 }
 
+/* Preserves and removes one keyspace's stale rows before a change is recorded. `old` is the
+ * keyspace before the change. */
 static int prepare_keyspace(const struct nodei_ring_change *change, const struct base_keyspace *old,
                             const struct base_keyspace *keyspace, struct base_err *err)
 {
@@ -180,6 +188,8 @@ static int prepare_keyspace(const struct nodei_ring_change *change, const struct
     return rc;
 }
 
+/* The ring's `fence` is the last epoch at which any member gained or lost a range, so an earlier
+ * one means that this change moves none. */
 int nodei_discard_before_change(const struct nodei_ring_change *change, struct base_err *err)
 {
     const struct ring_state *before = change->ring_before, *after = change->ring_after;

@@ -54,6 +54,8 @@ void nodei_leave(struct node_session *session)
     atomic_store_explicit(&session->inside, 0, memory_order_release);
 }
 
+/* Looks up the table in the current schema and in the store, after a miss in the session's
+ * cache. */
 static int find_slow(struct node_session *session, const struct base_table *table, uint64_t epoch,
                      struct nodei_table_ref *out, struct base_err *err)
 {

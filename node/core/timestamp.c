@@ -1,6 +1,8 @@
-/* Persists the limits of server-assigned write timestamps (base/timestamp/timestamp.h). The durable
- * limit is in the catalog, and a background job renews it early, so only the first timestamp after
- * a start or a long pause waits for a sync. The short limit is in a file of its own.
+/* Persists upper limits on server-assigned write timestamps, so that they keep increasing across
+ * restarts (base/timestamp/timestamp.h). The durable limit survives a crash of the machine. It is
+ * in the catalog, and a background job renews it early, so only the first timestamp after a start
+ * or a long pause waits for a sync. The short limit is closer to the clock. It is in an unsynced
+ * file of its own, and is valid only until the machine reboots.
  *
  * Invariants:
  *  1. A timestamp is returned only when both limits are greater. If a limit cannot be written, the
@@ -43,7 +45,8 @@ static void encode_short_limit(const struct node *node, int64_t limit_us,
     base_put_le64(out + 8, base_checksum(out, SHORT_LIMIT_LEN));
 }
 
-/* On failure the file is removed, and the next start relies on the durable limit. */
+/* Saves the short limit. On failure the file is removed, and the next start relies on the durable
+ * limit. */
 static void write_short_limit(struct node *node, int64_t limit_us)
 {
     char path[NODEI_PATH_LEN_MAX];
@@ -142,7 +145,8 @@ static void explain_wait(struct node *node, int64_t wait_us)
         node->report_wait(reason);
 }
 
-/* Continues after the timestamps of the previous run. */
+/* Continues after the timestamps of the previous run, and sleeps first if the clock has to catch up
+ * with them. */
 static void resume(struct node *node, struct base_timestamp_limits limits)
 {
     const int64_t wall_us = base_clock_wall(node->clock).us;
@@ -238,6 +242,8 @@ static void renew_lease(struct node *node)
     atomic_store(&node->timestamps.lease_end_ns, now_ns + LEASE_US * 1000);
 }
 
+/* Returns a timestamp greater than all earlier ones. Unless `reads_clock` is set, it only
+ * increments the last one. */
 static int64_t take_timestamp(struct node *node, bool reads_clock)
 {
     struct nodei_shared_state *b = node->shared_state;

@@ -13,14 +13,15 @@
 
 #define TICKS_PER_S INT64_C(10000000) /* unit of base_list_position() */
 
+/* The state of translating one row. */
 struct assigning {
     struct base_arena *arena;
     int64_t now_s;
     struct nodei_list_ends *ends;
     struct base_cells it; /* positioned after `cell` */
     struct base_cell cell;
-    int more; /* result of base_cells_next() for `cell` */
-    struct nodei_assignment *items;
+    int more;                       /* result of base_cells_next() for `cell` */
+    struct nodei_assignment *items; /* The assignments produced so far. */
     size_t count;
     struct base_err *err;
 };
@@ -54,6 +55,7 @@ static struct nodei_assignment *begin(struct assigning *a, const struct base_col
     return out;
 }
 
+/* Returns an empty buffer in the arena, or NULL if out of memory. */
 static struct base_buf *buffer(const struct assigning *a)
 {
     struct base_buf *buf = base_arena_alloc(a->arena, sizeof *buf);
@@ -62,7 +64,7 @@ static struct base_buf *buffer(const struct assigning *a)
     return buf;
 }
 
-/* Individual elements. */
+/* Individual elements. Each function that adds an assignment consumes the cells that it covers. */
 
 static int put_field(struct assigning *a, const struct base_column *column)
 {
@@ -76,6 +78,7 @@ static int put_field(struct assigning *a, const struct base_column *column)
     return BASE_OK;
 }
 
+/* Adds `c[key] = ?` for the current cell of a map. */
 static int put_entry(struct assigning *a, const struct base_column *column)
 {
     struct nodei_assignment *out = begin(a, column);
@@ -88,8 +91,12 @@ static int put_entry(struct assigning *a, const struct base_column *column)
 
 enum place { PLACE_INDEX, PLACE_NEW_LAST, PLACE_NEW_FIRST, PLACE_KNOWN };
 
-/* Classifies the path of the current list element. Sets *ticks to the element's index for
- * PLACE_INDEX, and to its position in ticks otherwise. */
+/* Classifies the path of the current list element:
+ *  - PLACE_INDEX: it was read from the server, and its path holds its index.
+ *  - PLACE_NEW_LAST, PLACE_NEW_FIRST: it is to be appended or prepended.
+ *  - PLACE_KNOWN: this write has added it earlier, so CQL cannot address it.
+ *
+ * Sets *ticks to the element's index for PLACE_INDEX, and to its position in ticks otherwise. */
 static int classify_element(const struct assigning *a, const struct base_column *column,
                             enum place *out, int64_t *ticks)
 {
@@ -118,6 +125,7 @@ static int classify_element(const struct assigning *a, const struct base_column 
     return BASE_OK;
 }
 
+/* Adds `c[index] = ?` for the current cell of a list. */
 static int put_index(struct assigning *a, const struct base_column *column, int64_t index)
 {
     struct nodei_assignment *out = begin(a, column);
@@ -178,6 +186,8 @@ static int put_element_run(struct assigning *a, const struct base_column *column
     return rc;
 }
 
+/* Adds the assignment for the current cell of a list. Returns INVALID if CQL cannot address the
+ * element. */
 static int put_item(struct assigning *a, const struct base_column *column)
 {
     enum place place;
@@ -201,6 +211,7 @@ static int put_item(struct assigning *a, const struct base_column *column)
                         BASE_SLICE_ARG(column->name));
 }
 
+/* Adds the assignment for the current cell of any multi-cell column. */
 static int put_element(struct assigning *a, const struct base_column *column)
 {
     switch (column->type->kind) {

@@ -4,11 +4,14 @@
 #include "node/client.h"
 #include "node/foreign/foreign_private.h"
 
+/* Refreshes the schema if the cluster has announced a change. There is nothing else to wait for. */
 static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
 {
     return nodei_foreign_refresh_schema(node, session, false, err);
 }
 
+/* Refreshes the schema like wait_ready() and reports every table as durable. The server checks that
+ * the table exists. */
 static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
                    struct base_err *err)
 {

@@ -44,6 +44,7 @@ static int add_remedy(const struct nodei_foreign *f, int rc, struct base_err *er
     return base_err_set(err, rc, "%.*s; %s", (int)len, text, advice);
 }
 
+/* Connects and authenticates to conn->name. A timeout in the location overrides `connect_ms`. */
 static int connect_host(struct nodei_foreign *f, struct nodei_connection *conn, uint16_t port,
                         int connect_ms, const struct node_session *session, struct base_err *err)
 {
@@ -92,9 +93,10 @@ static bool is_still_open(const struct nodei_connection *conn)
     return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
+/* Selects idle connections. */
 struct sought {
-    size_t host;
-    bool unused;
+    size_t host; /* DRIVER_NO_HOST matches any node. */
+    bool unused; /* Matches only connections that have not executed USE. */
 };
 
 static bool is_sought(const struct nodei_pooled *one, const void *ctx)
@@ -266,6 +268,7 @@ static int read_password(struct nodei_foreign *f, struct base_err *err)
     return BASE_OK;
 }
 
+/* Adds the contact points and the data center settings of the location to f->cluster. */
 static int make_cluster(struct nodei_foreign *f, struct base_err *err)
 {
     const struct node_location *a = f->location;

@@ -18,6 +18,7 @@
 #define PREPARED_MAX 2000
 #define CLOCK_WAITS_MAX 50 /* 10 ms; timestamps further ahead of the clock are not waited for */
 
+/* An entry in the cache of prepared statements. */
 struct nodei_prepared {
     struct base_hash_entry by_text;
     uint8_t id[64], metadata_id[64];
@@ -123,7 +124,7 @@ static bool find_prepared(struct nodei_foreign *f, struct base_slice text,
     return found;
 }
 
-/* The caller must hold the mutex of the pool. */
+/* Empties the cache. The caller must hold the mutex of the pool. */
 static void free_prepared_entries(struct nodei_foreign *f)
 {
     BASE_HASH_FOREACH (struct nodei_prepared, p, &f->prepared, by_text) {
@@ -140,6 +141,8 @@ void nodei_clear_prepared_cache(struct nodei_foreign *f)
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
+/* Caches the ids that the server returned for `text`, and copies the entry to *out. A full cache is
+ * emptied first. */
 static int cache_prepared(struct nodei_foreign *f, struct base_slice text,
                           const struct cql_prepared_info *info, struct nodei_prepared *out,
                           struct base_err *err)
@@ -192,6 +195,8 @@ static struct cql_value *values_of(const struct nodei_statement *s, struct cql_v
 
 /* Single statements. */
 
+/* Sends EXECUTE on `conn` without waiting for the response. Prepares the statement first if it is
+ * not cached or `reprepare` is set. */
 static int send_on(struct nodei_foreign *f, struct nodei_connection *conn,
                    const struct nodei_statement *s, const struct nodei_request_options *options,
                    bool reprepare, struct base_err *err)
@@ -228,6 +233,8 @@ static int send_on(struct nodei_foreign *f, struct nodei_connection *conn,
     return rc;
 }
 
+/* Returns connection requirements that route the statement by its token, and keep it in the local
+ * data center if the consistency level is a local one. */
 static struct nodei_connection_spec spec_for(const struct nodei_statement *s, int consistency,
                                              const struct node_session *session)
 {
@@ -285,7 +292,7 @@ static struct nodei_connection *send_elsewhere(struct nodei_foreign *f,
 }
 
 /* Waits for the response. A read that takes longer than speculative_ms is also sent to a second
- * node (speculative execution). The first response is used, and *wire is set to its connection. */
+ * node (speculative execution). The first response is used, and *conn is set to its connection. */
 static int await(struct nodei_foreign *f, struct nodei_connection **conn,
                  const struct nodei_statement *s, const struct nodei_request_options *options,
                  struct nodei_connection_spec *wanted, struct base_arena *arena,
@@ -347,6 +354,7 @@ int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn
 
 /* Batches. */
 
+/* Builds the entries of a BATCH request in `arena`, preparing statements on `conn` as needed. */
 static int make_batch(struct nodei_foreign *f, struct nodei_connection *conn,
                       struct base_arena *arena, const struct nodei_statement *statements,
                       size_t count, struct cql_batch_statement **out, struct base_err *err)
@@ -373,6 +381,7 @@ static int make_batch(struct nodei_foreign *f, struct nodei_connection *conn,
     return BASE_OK;
 }
 
+/* Returns true if any of the statements is not idempotent. */
 static bool is_once(const struct nodei_statement *statements, size_t count)
 {
     bool once = false;
@@ -383,7 +392,7 @@ static bool is_once(const struct nodei_statement *statements, size_t count)
 
 /* The outcome of one attempt to send a batch. */
 struct batch_end {
-    enum driver_retry next;
+    enum driver_retry next; /* Whether and where to retry after a server error. */
     bool was_sent, is_unprepared;
 };
 

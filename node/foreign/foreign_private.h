@@ -1,4 +1,5 @@
-/* Declarations shared by the files of the foreign cluster backend. */
+/* Declarations shared by the files of the foreign cluster backend, which runs a session's reads and
+ * writes on a remote cluster by sending it CQL over the native protocol. */
 #ifndef NODE_FOREIGN_FOREIGN_PRIVATE_H
 #define NODE_FOREIGN_FOREIGN_PRIVATE_H
 
@@ -28,6 +29,7 @@ struct nodei_value_ref { /* location of a bound value in `bytes` */
 };
 struct nodei_statement {
     struct base_buf text, bytes;
+    /* One entry for each bind marker, in order; `count` are in use. */
     struct nodei_value_ref *places;
     size_t count, cap;
     size_t condition_count; /* conditions in the WHERE clause */
@@ -90,9 +92,10 @@ struct nodei_assignment {
     struct base_slice value;
     int64_t ts;
     int32_t ttl;
-    bool is_null, is_done;
+    bool is_null, is_done; /* write.c has already put the assignment into a statement. */
 };
-/* Tracks the list elements that one write has already added. */
+/* Tracks the list elements that one write has already added. A list element's position is a
+ * time-based UUID, whose time is counted in ticks of 100 ns. */
 struct nodei_list_ends {
     int64_t appended, prepended; /* outermost positions so far, in ticks; 0 if none */
 };
@@ -103,6 +106,8 @@ BASE_MUST int nodei_assignments(struct base_arena *arena, const struct base_tabl
                                 const struct base_row *row, int64_t now_s,
                                 struct nodei_list_ends *ends, struct nodei_assignment **out,
                                 size_t *count, struct base_err *err);
+/* Appends the assignment to a SET clause, and records in `s` whether it changes a counter or is not
+ * idempotent. */
 void nodei_put_assignment(struct nodei_statement *s, const struct nodei_assignment *a);
 /* Returns false if applying the assignment twice differs from applying it once. */
 bool nodei_assignment_is_idempotent(const struct nodei_assignment *a);
@@ -160,16 +165,16 @@ struct nodei_foreign {
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
     /* Used by topology.c: */
-    pthread_mutex_t follow_mutex;
+    pthread_mutex_t follow_mutex;  /* Held by the thread that processes cluster events. */
     struct driver_control control; /* its connection is taken from `pool` */
     struct driver_probes probes;
-    _Atomic uint64_t followed_ms;
+    _Atomic uint64_t followed_ms; /* When events were last processed. */
     _Atomic uint64_t used_ms; /* time of the first response to a table statement; 0 before that */
-    atomic_bool has_awaited_ring;
+    atomic_bool has_awaited_ring; /* A call of nodei_foreign_await_ring() has completed. */
     /* Used by schema.c: */
     atomic_bool has_new_schema;
-    atomic_size_t schema_host; /* host with the newest schema, or DRIVER_NO_HOST for any */
-    _Atomic uint64_t refreshed_ns;
+    atomic_size_t schema_host;     /* host with the newest schema, or DRIVER_NO_HOST for any */
+    _Atomic uint64_t refreshed_ns; /* When the schema version was last checked. */
     struct base_uuid version; /* system.local.schema_version of the snapshot; under ddl_mutex */
 };
 struct nodei_connection_spec { /* requirements for a connection */
@@ -187,6 +192,7 @@ BASE_MUST int nodei_connection_take(struct nodei_foreign *f, struct nodei_connec
  * connections that have a current keyspace. Returns NULL if there is none. */
 struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
                                                     bool unused);
+/* Removes a connection that the caller holds from the pool, closes it and frees it. */
 void nodei_connection_free(struct nodei_foreign *f, struct nodei_connection *wire);
 /* Marks a node as suspected down and closes its idle connections. It receives no requests until it
  * has been reached again. */
@@ -225,8 +231,8 @@ struct nodei_request_options {
     int32_t page_size; /* rows; 0 disables paging */
     struct base_slice paging_state;
     const struct node_session *session; /* checked for interrupts */
-    bool once;                          /* the request is not idempotent */
-    bool local_serial;                  /* use LOCAL_SERIAL for a lightweight transaction */
+    bool once;         /* the request is not idempotent, so it must not be repeated */
+    bool local_serial; /* use LOCAL_SERIAL for a lightweight transaction */
 };
 /* Sends a statement, preparing it if necessary, and does not wait for the response. On success,
  * *out is the connection to pass to nodei_foreign_receive(). */
@@ -289,7 +295,9 @@ struct nodei_selected {
 };
 struct nodei_selection {
     struct nodei_selected *items;
+    /* Values per result row, including those of WRITETIME and TTL. */
     size_t count, key_count, cell_count;
+    /* The read has no slices, so SELECT DISTINCT fetches only partition keys and static columns. */
     bool statics_only;
 };
 /* Chooses the selection for `cmd`, allocated in `arena`. With cmd->times it includes WRITETIME and
@@ -320,6 +328,7 @@ struct nodei_foreign_page {
     const struct nodei_selection *selection;
     int64_t now_s;      /* arrival time of the result; TTLs count from it */
     bool has_partition; /* set when a partition is added; never cleared by rows.c */
+    /* `page` is the output, and the other buffers are scratch space. */
     struct base_buf key, pkey, ckey, originals, row, page, keys;
 };
 void nodei_foreign_page_init(struct nodei_foreign_page *rows);

@@ -5,6 +5,7 @@
 #include "node/client.h"
 #include "node/foreign/foreign_private.h"
 
+/* Copies the server's result to exec->result. */
 static int take_result(const struct driver_reply *reply, struct cql_exec *exec)
 {
     const struct cql_result_info *info = &reply->result;

@@ -12,6 +12,7 @@
 
 #define PAGE_ROWS 5000
 
+/* The state of one read. */
 struct foreign_pages {
     struct nodei_pages pages;
     struct nodei_foreign *foreign;
@@ -39,6 +40,8 @@ static struct foreign_pages *of_foreign(struct nodei_pages *pages)
     return BASE_CONTAINER(pages, struct foreign_pages, pages);
 }
 
+/* Requests the next page of the current SELECT, or the first page of the next SELECT, without
+ * waiting. */
 static int request_page(struct nodei_pages *pages, struct base_err *err)
 {
     struct foreign_pages *p = of_foreign(pages);
@@ -109,6 +112,8 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     return rc;
 }
 
+/* Receives the requested page and converts it to the format of base/page/page.h. If the slices of a
+ * partition held no row and its static row is needed, schedules one more SELECT for that. */
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
@@ -242,6 +247,7 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
     return request_first_page(p, err);
 }
 
+/* Starts a read and requests its first page. Reuses the state of the stream's previous read. */
 static int open_pages(struct node_session *session, const struct base_table *table,
                       const struct base_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)

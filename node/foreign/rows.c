@@ -230,6 +230,7 @@ static int put_row(struct nodei_foreign_page *rows, const struct cql_value *cell
     return BASE_OK;
 }
 
+/* Describes a failure to append to the page in *err. Returns `rc`, which may be OK. */
 static int too_large(int rc, struct base_err *err)
 {
     return rc == BASE_OK
@@ -237,6 +238,8 @@ static int too_large(int rc, struct base_err *err)
                : base_err_set(err, rc, "cannot build a result page: %s", base_err_words(rc));
 }
 
+/* Appends one result row to the page, after a partition header if its partition key differs from
+ * `last`. Updates `last`, and counts regular rows in *count. */
 static int put(struct nodei_foreign_page *rows, const struct cql_value *cells,
                struct base_buf *last, uint64_t *count, struct base_err *err)
 {

@@ -22,6 +22,7 @@
 #define AGREE_SLEEP_US 50000
 #define AGREE_TRIES 200 /* 10 s, as in the Cassandra drivers */
 
+/* Derives a table id from the digest of "keyspace.name". */
 static struct base_uuid id_of(struct base_slice keyspace, struct base_slice name)
 {
     uint8_t digest[BASE_DIGEST_LEN];
@@ -125,6 +126,8 @@ static int apply_all(struct node *node, struct base_schema **schema, const struc
     return rc == BASE_E_NOMEM ? rc : BASE_OK;
 }
 
+/* Fetches one page of a query from the node that has the newest schema. Retries if the connection
+ * breaks. */
 static int run_query(struct nodei_foreign *f, const struct node_session *session, const char *text,
                      struct base_arena *arena, struct base_slice paging_state,
                      struct driver_reply *reply, struct base_err *err)
@@ -141,6 +144,7 @@ static int run_query(struct nodei_foreign *f, const struct node_session *session
     return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
 }
 
+/* Builds a new snapshot from all pages of DESCRIBE SCHEMA. The caller releases *out. */
 static int read_schema(struct node *node, const struct node_session *session,
                        struct base_schema **out, struct base_err *err)
 {

@@ -1,6 +1,9 @@
 /* Translates read commands into SELECTs on one partition, several partitions or a token range.
  * Where CQL cannot express a restriction, the SELECT is wider and rows.c drops the rows outside the
- * slices. */
+ * slices.
+ *
+ * A command has `no_index` set if its rows will be merged with the buffered writes of the session's
+ * transaction. The server must then neither filter nor limit them. */
 #include "base/type/key.h"
 #include "node/foreign/foreign_private.h"
 
@@ -49,6 +52,7 @@ int nodei_select_columns(struct base_arena *arena, const struct base_table *tabl
     return BASE_OK;
 }
 
+/* Appends a call on the column `name`. `function` includes the opening parenthesis. */
 static void put_call(struct nodei_statement *s, const char *function, struct base_slice name)
 {
     nodei_put_text(s, function);
@@ -56,6 +60,8 @@ static void put_call(struct nodei_statement *s, const char *function, struct bas
     nodei_put_text(s, ")");
 }
 
+/* Appends a condition on the partition key's token. `op` includes the closing parenthesis of
+ * token(). */
 static void put_token(struct nodei_statement *s, const struct base_table *table, const char *op,
                       int64_t token)
 {
@@ -164,6 +170,7 @@ static bool put_filters(struct nodei_statement *s, const struct base_table *tabl
     return any;
 }
 
+/* Appends an ORDER BY that reverses the table's clustering order. */
 static void put_order(struct nodei_statement *s, const struct base_table *table)
 {
     for (size_t i = 0; i < table->clustering_count; i++) {

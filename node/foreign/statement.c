@@ -32,6 +32,7 @@ void nodei_statement_fini(struct nodei_statement *s)
     free(s->places);
 }
 
+/* Stores `rc` in the statement unless it already has an error. */
 static void note(struct nodei_statement *s, int rc)
 {
     if (s->rc == BASE_OK)

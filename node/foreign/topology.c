@@ -16,8 +16,9 @@
 #include "node/foreign/foreign_private.h"
 
 enum {
-    FIND_MS = 5000,
-    SLICE_MS = 100,
+    FIND_MS = 5000, /* Timeout of a probe. */
+    SLICE_MS = 100, /* Longest single wait, after which timeouts and interrupts are checked. */
+    /* The schema is checked again if it is this old when the control connection starts. */
     UNWATCHED_MS = 1000,
     RING_WAIT_MS = 1000,
     RING_POLL_US = 500,
@@ -30,6 +31,8 @@ static struct nodei_connection *connection_of(struct driver_connection *cql)
     return BASE_CONTAINER(cql, struct nodei_connection, c);
 }
 
+/* Applies newly read cluster metadata, and closes the idle connections to nodes that are no longer
+ * members. */
 static void take_cluster(struct nodei_foreign *f, struct driver_metadata *metadata,
                          struct base_err *err)
 {
@@ -46,6 +49,7 @@ static void take_cluster(struct nodei_foreign *f, struct driver_metadata *metada
     }
 }
 
+/* Applies an UP or DOWN event. A node that is reported UP counts as up only after a probe. */
 static void take_status(struct nodei_foreign *f, const struct driver_news *news)
 {
     pthread_mutex_lock(&f->pool.mutex);
@@ -58,6 +62,7 @@ static void take_status(struct nodei_foreign *f, const struct driver_news *news)
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
+/* Closes a failed control connection and marks its node as suspected down. */
 static void lose_control(struct nodei_foreign *f)
 {
     size_t host = f->control.host;
@@ -121,6 +126,8 @@ static void take_probe(struct nodei_foreign *f, uint16_t host, int failed, uint6
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
+/* Collects the results of finished probes, and starts probes of the nodes that are due for one. It
+ * does not block. */
 static void probe(struct nodei_foreign *f, uint64_t now_ms)
 {
     uint16_t at;
@@ -229,6 +236,8 @@ static void add_reason(char *text, size_t size, const struct driver_host *host, 
              why);
 }
 
+/* Implements nodei_foreign_find_live_host(). The caller cancels the probes that remain in
+ * `probes`. */
 static int find(struct nodei_foreign *f, struct driver_probes *probes,
                 const struct nodei_connection_spec *wanted, size_t *host, struct base_err *err)
 {

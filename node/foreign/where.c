@@ -47,9 +47,10 @@ int nodei_put_partition(struct nodei_statement *s, const struct base_table *tabl
 struct end {
     struct nodei_value_ref *values;
     size_t count;
-    uint8_t position;
+    uint8_t position; /* BASE_KEY_BEFORE, BASE_KEY_AT or BASE_KEY_AFTER; 0 if the bound is open. */
 };
 
+/* Decodes a clustering key or a range bound, and appends its values to s->bytes. */
 static int decode(struct nodei_statement *s, struct base_arena *arena,
                   const struct base_table *table, struct base_slice ckey, struct end *out,
                   struct base_err *err)
@@ -101,6 +102,8 @@ static void put_values(struct nodei_statement *s, const struct end *end, size_t 
     nodei_put_text(s, tuple ? ")" : "");
 }
 
+/* Appends the comparison for a lower or upper bound, starting at clustering column `from`. Appends
+ * nothing if the bound has no value there. */
 static void put_end(struct nodei_statement *s, const struct base_table *table,
                     const struct end *end, size_t from, bool lower, bool tuple)
 {
@@ -123,6 +126,7 @@ static void widen(struct end *end, size_t shared, bool lower)
     }
 }
 
+/* Appends the conditions for both bounds. `exact` is as for nodei_put_range(). */
 static int put_ends(struct nodei_statement *s, const struct base_table *table, struct end *lo,
                     struct end *hi, bool exact, struct base_err *err)
 {

@@ -24,6 +24,7 @@
 #define AHEAD 16         /* maximum number of requests in flight */
 #define GROUP_BYTES 4096 /* per single-partition batch; Cassandra warns from 5 KiB */
 
+/* The statements of one write while they are built and sent. */
 struct writing {
     struct node_session *session;
     struct nodei_foreign *foreign;
@@ -38,6 +39,8 @@ struct writing {
     struct base_uuid table_id;
     struct base_slice pkey;
     int64_t now_s;
+    /* `if_absent`: the write is an INSERT ... IF NOT EXISTS. `logged`: it is sent as one logged
+     * batch. */
     bool if_absent, local_serial, logged;
     struct base_err *err; /* never NULL: its code and text decide what is returned */
 };
@@ -67,6 +70,7 @@ static struct nodei_statement *begin(struct writing *w)
     return s;
 }
 
+/* Returns the first error that occurred while `s` was built. */
 static int end(const struct writing *w, const struct nodei_statement *s)
 {
     return s->rc == BASE_OK ? BASE_OK
@@ -102,6 +106,7 @@ static int delete_range(struct writing *w, const struct base_table *table, struc
 
 /* Values. */
 
+/* Returns true if `a` is still pending and fits a statement with this timestamp and TTL. */
 static bool can_join(const struct nodei_assignment *a, int64_t ts, int32_t ttl)
 {
     /* A null can join a statement with any TTL. */
@@ -201,6 +206,7 @@ static int insert(struct writing *w, const struct base_table *table, struct base
     return end(w, s);
 }
 
+/* Adds UPDATE statements until every assignment is done. */
 static int update(struct writing *w, const struct base_table *table, struct base_slice pkey,
                   struct base_slice ckey, struct base_slice originals, struct nodei_assignment *all,
                   size_t count)
@@ -323,6 +329,7 @@ static int write_new_row(struct writing *w, const struct base_table *table, stru
     return rc == BASE_OK ? update(w, table, m->pkey, ckey, row.originals, all, count) : rc;
 }
 
+/* Adds the statements for one mutation, consuming its readers. It sends nothing. */
 static int write_mutation(struct writing *w, struct base_mutation *m)
 {
     const struct base_table *table = base_schema_table_by_id(w->schema, m->table_id);
@@ -416,6 +423,7 @@ static int send_each(struct writing *w, size_t from, size_t upto)
     return rc;
 }
 
+/* Sends the statements [from, upto) as one batch, or as a plain statement if there is only one. */
 static int send_batch(struct writing *w, size_t from, size_t upto, bool logged)
 {
     int rc = upto - from == 1 ? send_each(w, from, upto)
@@ -443,6 +451,8 @@ static void place_in_group(struct writing *w, const struct base_mutation *m, siz
     w->table_id = m->table_id;
 }
 
+/* Sends the statements in unlogged mode: a group of several as an unlogged batch, and the others
+ * individually and concurrently. */
 static int send_by_partition(struct writing *w)
 {
     int rc = BASE_OK;

@@ -33,6 +33,7 @@ static int run_read(struct node_session *session, const struct nodei_statement *
 
 /* Availability. */
 
+/* Reads one row of the partition at `consistency`, to learn whether enough replicas are alive. */
 static int probe_partition(struct node_session *session, const struct base_table *table,
                            struct base_slice pkey, int consistency, struct base_err *err)
 {
@@ -57,7 +58,7 @@ static int probe_partition(struct node_session *session, const struct base_table
 }
 
 /* Returns the cache entry for `key`, or else one that has expired, or else NULL. The caller holds
- * the mutex of f->wires. */
+ * the mutex of f->pool. */
 static struct nodei_cached_probe *find_probe(struct nodei_foreign *f, uint64_t key, uint64_t now_ms)
 {
     struct nodei_cached_probe *expired = NULL;
@@ -71,9 +72,10 @@ static struct nodei_cached_probe *find_probe(struct nodei_foreign *f, uint64_t k
     return expired;
 }
 
-/* A probe for each row would be too slow, so one probe stands for all partitions of the keyspace
- * that lack the same replicas as far as this client knows. A healthy cluster thus needs one probe
- * per keyspace. No probe is sent while the cache is full, which bounds their rate. */
+/* Returns true if the partition must be probed, and stores its cache key in *key. A probe for each
+ * row would be too slow, so one probe stands for all partitions of the keyspace that lack the same
+ * replicas as far as this client knows. A healthy cluster thus needs one probe per keyspace. No
+ * probe is sent while the cache is full, which bounds their rate. */
 static bool needs_probe(struct nodei_foreign *f, const struct base_table *table,
                         struct base_slice pkey, int consistency, uint64_t *key)
 {
@@ -208,6 +210,7 @@ static struct nodei_batch_limits fetch_limits(struct node_session *session)
     return limits;
 }
 
+/* Returns the cached limits, which are fetched again after LIMITS_TTL_MS. */
 static struct nodei_batch_limits get_limits(struct node_session *session)
 {
     struct nodei_foreign *f = session->node->foreign;
@@ -380,6 +383,7 @@ static int measure_merged(const struct node_session *session, const struct base_
     return rc;
 }
 
+/* Returns LIMIT if a multi-partition transaction exceeds batch_size_fail_threshold. */
 static int check_data_size(const struct node_session *session, const struct base_schema *schema,
                            const struct nodei_batch_limits *limits, struct nodei_tally *tally,
                            struct base_err *err)

@@ -46,6 +46,7 @@ struct nodei_area {
 };
 #define PIECE_MAX (AREA_SIZE - sizeof(struct nodei_area))
 
+/* Reports errno as a failure of `what`. */
 static int failed(struct base_err *err, const char *what)
 {
     int errnum = errno;
@@ -145,6 +146,7 @@ static inline void relax(void)
 #endif
 }
 
+/* Returns the turn counter without its flags. */
 static uint32_t count_of(uint32_t turn)
 {
     return turn & ~(uint32_t)(HUNG_UP | LEFT);
@@ -196,6 +198,8 @@ static int gone(struct base_err *err)
     return base_err_set(err, BASE_E_CLOSED, "the other process has disconnected");
 }
 
+/* Waits until this side has the turn. Returns CLOSED if the other side has disconnected or the
+ * counter is invalid, and INTERRUPTED if the policy ends the wait. */
 static int wait_turn(struct nodei_channel *channel, const struct nodei_wait_policy *policy,
                      struct base_err *err)
 {

@@ -1,5 +1,7 @@
 /* Session backend for a process that does not own the data directory. It forwards reads, writes and
- * schema changes to the owner.
+ * schema changes to the owner. While no owner is reachable, a process that only reads sends its
+ * requests to a secondary instance, a private read-only node on the directory's files
+ * (secondary.c).
  *
  * Most requests are idempotent, because a page request contains its position and mutations carry
  * their timestamps. If the owner exits, the next requester finds the new owner or becomes it
@@ -9,7 +11,7 @@
  * Invariants:
  *  1. A channel is either idle in the pool or held by one requester, which returns it only after
  *     receiving the response.
- *  2. `owner` is a generation number. A channel to an earlier owner is discarded.
+ *  2. `owner` is incremented at each change of owner. A channel to an earlier owner is discarded.
  *  3. Lock order: node->owner_lock (held while finding an owner), then the pool's mutex (held
  *     briefly). */
 #include <errno.h>
@@ -42,6 +44,7 @@ struct conn { /* a connection to the owner */
     uint64_t owner;
 };
 
+/* The state of a node that is a client of the owner. */
 struct nodei_attachment {
     struct nodei_pool pool;
     _Atomic uint64_t owner;
@@ -133,6 +136,8 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
     return BASE_OK;
 }
 
+/* Connects to the owner's socket and stores the descriptor in *out. Returns UNAVAILABLE if no owner
+ * listens, and UNAUTHORIZED if this user is not served. */
 static int connect_owner(const struct node *node, int *out, struct base_err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -286,8 +291,8 @@ static int find_owner(struct node *node, uint64_t lost, struct base_err *err)
     return rc;
 }
 
-/* Sends the request, finding a new owner if necessary. On success, ask->line is NULL if the request
- * is to be handled in this process, as the new owner or by the secondary instance. */
+/* Sends the request, finding a new owner if necessary. On success, call->conn is NULL if the
+ * request is to be handled in this process, as the new owner or by the secondary instance. */
 static int begin_call(struct call *call, struct base_err *err)
 {
     struct node *node = call->node;
@@ -413,6 +418,8 @@ static int read_schema(struct node *node, struct base_err *err)
     return rc;
 }
 
+/* Fetches the current schema, unless the secondary instance is in use and has the node's schema
+ * epoch. */
 static void follow_schema(struct node *node)
 {
     struct base_err err = {0};
@@ -422,6 +429,7 @@ static void follow_schema(struct node *node)
     (void)read_schema(node, &err); /* on failure, keep the old schema until the next call */
 }
 
+/* Asks the owner to extend the stored timestamp limit. */
 static void renew_timestamps(struct node *node)
 {
     struct base_buf response;
@@ -574,6 +582,8 @@ static int wait_ready(struct node *node, const struct node_session *session, str
     return BASE_OK;
 }
 
+/* Sets *durable to the durable_writes of the table's keyspace. Returns NOTFOUND if the table was
+ * dropped. */
 static int look_up(struct node_session *session, const struct base_table *table, bool *durable,
                    struct base_err *err)
 {
@@ -646,7 +656,7 @@ struct owner_pages {
     int consistency;
     /* Double buffering: the owner produces the next page while the current one is read. */
     struct base_buf responses[2];
-    int at;
+    int at;           /* Index of the response that is being read. */
     struct call call; /* in flight if `requested` is set */
     bool requested;
     struct base_buf after; /* the position after which the next page starts */
@@ -694,6 +704,8 @@ static int advance_command(struct owner_pages *p, const struct base_page_end *en
     return BASE_OK;
 }
 
+/* Receives the requested page, asking again if the owner has exited. From the second page on, it
+ * prefetches the next one. */
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {

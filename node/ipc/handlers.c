@@ -42,6 +42,7 @@ void nodei_handler_fini(struct nodei_handler *a)
 
 /* Paged reads. */
 
+/* A page request that is being answered. */
 struct page {
     const struct base_table *table;
     struct base_command command;
@@ -49,8 +50,9 @@ struct page {
     struct base_page_writer writer;
 };
 
-/* Adds the rows of `source` to the page, applying the command's filters if it has by_index set.
- * Sets *stopped if filtering reached its limit of rejected rows and ended the page early. */
+/* Adds the rows of `source` to the page. If the command has `by_index` set, only rows that match
+ * its filters are added. Sets *stopped if filtering reached its limit of rejected rows and ended
+ * the page early. */
 static int add_rows(struct nodei_handler *a, struct page *p, const struct base_read *cmd,
                     struct base_source *source, bool *stopped, struct base_err *err)
 {
@@ -74,6 +76,7 @@ static int add_rows(struct nodei_handler *a, struct page *p, const struct base_r
     return rc;
 }
 
+/* Executes `cmd` on a system table or through the backend, and adds its rows to the page. */
 static int read_part(struct nodei_handler *a, struct page *p, struct base_read *cmd, bool *stopped,
                      struct base_err *err)
 {
@@ -96,6 +99,8 @@ static int read_part(struct nodei_handler *a, struct page *p, struct base_read *
     return rc;
 }
 
+/* Appends one page to `out`. A page that continues an earlier one takes up to two reads: the rest
+ * of the partition in which that page ended, and the partitions after it. */
 static int read_page(struct nodei_handler *a, struct page *p, struct base_buf *out,
                      struct base_err *err)
 {
@@ -120,6 +125,8 @@ static int read_page(struct nodei_handler *a, struct page *p, struct base_buf *o
     return rc;
 }
 
+/* Validates the filters, which the request carries in the command's `index`, and makes them the
+ * filters of its read. */
 static int check_filters(struct page *p, struct base_err *err)
 {
     int rc = BASE_OK;

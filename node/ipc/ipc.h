@@ -25,8 +25,10 @@ void nodei_ipc_close(struct node *node);
  * listening (yet, or any longer), and UNAUTHORIZED if the owner does not accept this user. Returns
  * VERSION, CONFIG or LIMIT with the owner's message if it rejects the handshake. */
 BASE_MUST int nodei_attach(struct node *node, struct base_err *err);
-/* Makes a reader use its secondary instance, which is loaded or brought up to date. Returns BUSY if
- * concurrent writes prevent a consistent state, or the error of reading the files. */
+/* Makes a reader (a node that has not enabled writes, and so does not become the owner) use its
+ * secondary instance, a private read-only view of the directory's files. The instance is loaded or
+ * brought up to date. Returns BUSY if concurrent writes prevent a consistent state, or the error of
+ * reading the files. */
 BASE_MUST int nodei_attach_to_files(struct node *node, struct base_err *err);
 /* Stops using the secondary instance, if there is one, and frees its memory. */
 void nodei_detach_from_files(struct node *node);

@@ -72,12 +72,15 @@ BASE_MUST int nodei_handle_request(struct nodei_handler *a, struct base_slice qu
 BASE_MUST int nodei_handle_locally(struct node *node, const struct base_slice *parts, size_t count,
                                    struct base_buf *response, struct base_err *err);
 
-/* The secondary instance of a reader (secondary.c). All but _free are thread-safe. `reader`
- * supplies the directory and the settings, and must outlive the instance. */
+/* A secondary instance (secondary.c) is a private, read-only node on the directory's files. It
+ * serves `reader`, a node that only reads, while no owner is reachable. `reader` supplies the
+ * directory and the settings, and must outlive the instance. All functions except
+ * nodei_secondary_free() are thread-safe. */
 struct nodei_secondary;
 struct nodei_secondary *nodei_secondary_new(void); /* not loaded; NULL if out of memory */
 void nodei_secondary_free(struct nodei_secondary *s);
 void nodei_secondary_unload(struct nodei_secondary *s);
+/* Loads the instance or brings it up to date. */
 BASE_MUST int nodei_secondary_refresh(struct nodei_secondary *s, const struct node *reader,
                                       struct base_err *err);
 /* Returns its schema epoch, or NODEI_EPOCH_UNKNOWN if it is not loaded or the catalog changed. */

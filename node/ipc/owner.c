@@ -49,6 +49,7 @@ struct client_conn {
     struct nodei_channel channel;
 };
 
+/* The server's state. `mutex` protects the list of clients. */
 struct nodei_sharing {
     struct node *node;
     /* previous server, whose thread is releasing or has released the directory */
@@ -64,6 +65,7 @@ struct nodei_sharing {
     unsigned count;
 };
 
+/* Reports errno as a failure of `what`. */
 static int failed(struct base_err *err, const char *what)
 {
     int errnum = errno;
@@ -157,6 +159,7 @@ static int check_can_release(struct node *node, struct base_err *err)
         (long)getpid());
 }
 
+/* Reads the client's handshake, and checks its version and its options or takeover request. */
 static int receive_handshake(const struct client_conn *v, enum nodei_attach_mode *attach_mode,
                              struct base_err *err)
 {
@@ -216,6 +219,8 @@ static void wake_listener(const struct nodei_sharing *sharing)
     BASE_ASSERT(n == sizeof one);
 }
 
+/* Performs the owner's handshake. Returns true if the client now has a channel to be served. If
+ * `refused` is an error code, the client is rejected with it and with the text in *err. */
 static bool do_handshake(struct client_conn *v, int refused, struct base_err *err)
 {
     struct nodei_sharing *sharing = v->sharing;
@@ -367,6 +372,7 @@ static struct client_conn *accept_client(struct nodei_sharing *sharing, int *ref
     return v;
 }
 
+/* Accepts one connection and starts its thread, or rejects it. */
 static void start_client(struct nodei_sharing *sharing)
 {
     struct base_err err = {0};
@@ -387,8 +393,9 @@ static void start_client(struct nodei_sharing *sharing)
     remove_client(v);
 }
 
-/* Hangs up the channel of a client that has disconnected, to wake its thread. That thread may
- * already have ended and freed `peer_cred`, so the pointer is looked up in the list first. */
+/* Hangs up the channel of a client that has disconnected, to wake its thread. `peer_cred` is the
+ * client's struct client_conn. The thread may already have ended and freed it, so the pointer is
+ * looked up in the list first. */
 static void hang_up(struct nodei_sharing *sharing, const void *peer_cred)
 {
     pthread_mutex_lock(&sharing->mutex);
@@ -476,6 +483,7 @@ static int make_listener(struct nodei_sharing *sharing, struct base_err *err)
     return rc;
 }
 
+/* Calls epoll_ctl() for *fd. The address `fd` identifies the descriptor's events. */
 static int watch(const struct nodei_sharing *sharing, int operation, const int *fd, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = (void *)fd};

@@ -1,6 +1,7 @@
 /* Secondary instance: a private, read-only node on the files of a data directory, comparable to
- * RocksDB's secondary instance. It handles the requests of a reader when no owner serves it.
- * docs/decisions/0041 explains why its results are consistent although it takes no lock.
+ * RocksDB's secondary instance. It handles the requests of a reader, a node that has not enabled
+ * writes, when no process that owns the directory serves it. docs/decisions/0041 explains why its
+ * results are consistent although it takes no lock.
  *
  * Invariants:
  *  1. All file access goes through nodei_read_only_fs, which refuses every change.
@@ -31,7 +32,7 @@ struct nodei_secondary {
     pthread_rwlock_t lock;
     struct node *node; /* NULL if not loaded */
     struct base_file *catalog_file;
-    struct cat_file_head head; /* the catalog's head before loading */
+    struct cat_file_head head; /* identifies the catalog's latest commit before loading */
     bool is_idle;
     char catalog_path[NODEI_PATH_LEN_MAX];
     struct stat catalog_stat; /* identifies the file that was opened */
@@ -102,6 +103,8 @@ static struct node *new_node(const struct node *reader)
     return node;
 }
 
+/* Opens the catalog read-only and loads the node's identity. Sets `head` and then `is_idle`
+ * (invariant 3). */
 static int open_catalog(struct nodei_secondary *s, struct base_err *err)
 {
     struct node *node = s->node;
@@ -225,6 +228,7 @@ static int try_load(struct nodei_secondary *s, const struct node *reader, bool *
     return rc;
 }
 
+/* Loads the instance, retrying while a writer interferes. Returns BUSY after LOAD_TIMEOUT_NS. */
 static int load(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
 {
     const uint64_t deadline = base_clock_mono(reader->clock).ns + LOAD_TIMEOUT_NS;

@@ -46,6 +46,7 @@ struct txn_request {
     size_t start; /* offset of the response body in `out` */
 };
 
+/* Appends the rows of one read to the response. Returns LIMIT if they do not fit in one page. */
 static int put_page(struct txn_request *txn_request, const struct base_transaction_read *read,
                     struct base_err *err)
 {
@@ -92,6 +93,7 @@ static int validate_reads(struct base_transaction *t, struct base_err *err)
     return BASE_OK;
 }
 
+/* Decodes the request's reads into `t`. */
 static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
                      struct base_reader *in, struct base_transaction *t, struct base_err *err)
 {
@@ -125,6 +127,8 @@ static int get_reads(struct nodei_handler *a, const struct base_schema *schema,
     return BASE_OK;
 }
 
+/* Validates the request's mutations, and lists the partitions that the transaction reads or
+ * writes. */
 static int get_mutations(struct nodei_handler *a, struct base_reader *in,
                          struct txn_request *txn_request, struct base_err *err)
 {
@@ -201,6 +205,7 @@ static int put_reads(const struct base_transaction *t, struct base_buf *out, str
     return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_words(rc));
 }
 
+/* Consumes the next page of the response and opens read->rows on it. */
 static int open_rows(struct base_transaction_read *read, struct base_reader *in,
                      struct base_err *err)
 {
@@ -217,6 +222,7 @@ static int open_rows(struct base_transaction_read *read, struct base_reader *in,
     return rc == BASE_OK ? base_merge_open(&source, 1, &options, &read->rows, err) : rc;
 }
 
+/* Evaluates the transaction on the pages that the owner returned, which sets its mutations. */
 static int decide(struct base_transaction *t, struct base_slice pages, struct base_err *err)
 {
     struct base_reader in = base_reader(pages);

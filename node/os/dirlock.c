@@ -71,6 +71,7 @@ static struct owner read_owner(int fd)
     return owner;
 }
 
+/* Records this process in the lock file. Returns 0, or -1 on failure. */
 static int write_owner(int fd, unsigned long long beat)
 {
     char text[96], kernel[40];
@@ -113,6 +114,7 @@ static int check_remote_heartbeat(int fd, const char *dir, struct base_err *err)
     return BASE_OK;
 }
 
+/* Reports who holds the lock. Returns BUSY, or CONFIG for a live owner on another kernel. */
 static int busy(struct base_err *err, const char *dir, bool far, int fd)
 {
     int rc = far ? check_remote_heartbeat(fd, dir, err) : BASE_OK;

@@ -1,5 +1,6 @@
-/* The executor port (base/executor.h) implemented with pthreads. Each lane has its own thread, so a
- * sync never waits for a flush and a flush never waits for a compaction.
+/* The executor port (base/executor.h) implemented with pthreads. A lane is the queue for one kind
+ * of background job. Each lane has its own thread, so a sync never waits for a flush and a flush
+ * never waits for a compaction.
  *
  * Invariants:
  *  1. A lane's thread is started by its first job or by node_executor_start_threads(), so a host
@@ -49,6 +50,7 @@ struct executor {
     /* For executor_wait(): */
     pthread_mutex_t done_mutex;
     pthread_cond_t done;
+    /* Jobs completed so far, and that number when the latest wait returned. */
     uint64_t done_count, done_seen;
 };
 
@@ -97,6 +99,7 @@ static struct base_job *pop_ready(struct lane *lane)
     return job;
 }
 
+/* Adds the job to the ready queue, or to the delayed jobs if it has a delay. */
 static void push(struct lane *lane, struct base_job *job)
 {
     if (job->delay_ns == 0) {

@@ -40,8 +40,8 @@ void nodei_thread_lower_priority(int by);
  * and never blocks. */
 void nodei_notify_supervisor(const char *state);
 
-/* Creates an executor with one thread per lane. A thread is started by its lane's first job, blocks
- * all signals, and sleeps while no job is due. */
+/* Creates an executor with one thread per lane, that is, per queue of background jobs. A thread is
+ * started by its lane's first job, blocks all signals, and sleeps while no job is due. */
 BASE_MUST int node_executor_open(struct base_executor **out, struct base_err *err);
 /* Stops and frees the executor. Running steps finish, no new ones start, and the threads are
  * joined. Every unfinished job is then cancelled on the caller's thread: lane by lane, ready jobs
@@ -54,9 +54,9 @@ void node_executor_start_threads(struct base_executor *executor);
 struct node_lane_stats {
     uint64_t pending;   /* unfinished jobs, including the running one */
     uint64_t completed; /* jobs that returned DONE */
-    uint64_t steps;
-    uint64_t wakeups; /* times the thread woke up; constant while idle */
-    bool running;     /* the thread was started */
+    uint64_t steps;     /* Calls of a job's step function. */
+    uint64_t wakeups;   /* times the thread woke up; constant while idle */
+    bool running;       /* the thread was started */
 };
 void node_executor_get_stats(struct base_executor *executor, enum base_lane lane,
                              struct node_lane_stats *stats);

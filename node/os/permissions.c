@@ -15,7 +15,8 @@
 #include "base/err.h"
 #include "node/os/os.h"
 
-/* Failures are ignored: the file then stays private, as on file systems without permissions. */
+/* Gives `fd` the group of `from`, its owner too if this process is root, and `mode`. Failures are
+ * ignored: the file then stays private, as on file systems without permissions. */
 static void inherit(int fd, const struct stat *from, mode_t mode)
 {
     if (fchown(fd, geteuid() == 0 ? from->st_uid : (uid_t)-1, from->st_gid) != 0)
@@ -23,6 +24,8 @@ static void inherit(int fd, const struct stat *from, mode_t mode)
     (void)fchmod(fd, mode);
 }
 
+/* Creates a file that inherits from `parent`. Returns the descriptor, or -1 with errno set, which
+ * is EEXIST if the name exists. */
 static int create_inheriting(int dir_fd, const char *name, int flags, const struct stat *parent)
 {
     const mode_t mode = 0600 | (parent->st_mode & 0066);
@@ -59,7 +62,8 @@ int nodei_create_file(int dir_fd, const char *name, int flags)
     return fd < 0 && errno == EEXIST ? openat(dir_fd, name, existing) : fd;
 }
 
-/* Returns 0 or an errno. */
+/* Creates the directory under a temporary name, sets its owner and mode, and renames it. Returns 0,
+ * also if the name exists, or an errno. */
 static int create_directory_at(int parent, const char *name, const struct stat *owner, mode_t mode)
 {
     char temporary[NODEI_PATH_LEN_MAX];

@@ -87,6 +87,7 @@ struct loop_write {
     bool in_call, completed;
 };
 
+/* Copies the coordinator's outcome to the CQL write and frees `w`. */
 static void write_take(struct loop_write *w)
 {
     struct cql_write *write = w->write;
@@ -165,6 +166,7 @@ struct loop_transaction {
     bool in_call, completed;
 };
 
+/* Copies the outcome to the CQL transaction and frees `t`. */
 static void transaction_take(struct loop_transaction *t)
 {
     struct cql_transaction *to = t->transaction;
@@ -287,6 +289,8 @@ static bool change_run(struct loop_change *c)
     return true;
 }
 
+/* Retries the change or reports its result. If the change completed inside the call that started
+ * it, change_run() does that instead. */
 static void change_done(struct nodei_change *change)
 {
     struct loop_change *c = BASE_CONTAINER(change, struct loop_change, change);

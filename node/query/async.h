@@ -1,5 +1,6 @@
 /* Declarations shared by the CQL ports that run on the event loop: async.c (writes, transactions,
- * schema changes) and async_read.c (reads). */
+ * schema changes) and async_read.c (reads). The ports (struct cql_port_ops) are the interface
+ * through which the CQL executor reaches the data. */
 #ifndef NODE_QUERY_ASYNC_H
 #define NODE_QUERY_ASYNC_H
 

@@ -38,6 +38,8 @@ struct nodei_loop_read {
     bool rows_open;
     bool wants_page; /* the next step is to request a page */
     bool page_due;   /* a page was requested and has not been opened yet */
+    /* `in_call` is set while a page is being requested, and `completed` once that page has
+     * arrived. */
     bool in_call, completed;
 };
 
@@ -56,6 +58,7 @@ static size_t expected_bytes(struct nodei_loop_read *r)
     return (size_t)(bytes > sizes->row ? bytes : sizes->row) + 1;
 }
 
+/* Called by read admission when a waiting read may continue. */
 static void go(struct nodei_read_ticket *ticket)
 {
     struct nodei_loop_read *r = BASE_CONTAINER(ticket, struct nodei_loop_read, ticket);
@@ -98,6 +101,8 @@ static bool request_page(struct nodei_loop_read *r)
     return r->completed;
 }
 
+/* Opens the page that has arrived as the source of r->rows, and charges its size to read
+ * admission. */
 static int take_page(struct nodei_loop_read *r, struct base_err *err)
 {
     struct base_source *page;
@@ -149,6 +154,7 @@ static struct spare_reads *get_spares(const struct nodei_cluster *cluster)
     return nodei_service_get_state(cluster, &nodei_reads_service);
 }
 
+/* Returns a spare or a new read, which is zeroed except for `merge`, or NULL if out of memory. */
 static struct nodei_loop_read *take_read(struct nodei_cluster *cluster)
 {
     struct spare_reads *spares = get_spares(cluster);

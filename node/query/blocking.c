@@ -162,6 +162,7 @@ static enum cql_progress session_transact(struct cql_ports *ports, struct cql_tr
 
 /* Schema changes and roles. */
 
+/* Implements nodei_ddl_fn for the CQL statement in `ctx`, a struct cql_admin. */
 static int analyze_change(struct node_session *session, struct base_arena *arena,
                           const struct base_schema *schema, void *ctx, struct base_change *change,
                           bool *nothing, struct base_err *err)
@@ -198,6 +199,7 @@ static void roles_start(struct net_task *task)
         sem_post(&call->done);
 }
 
+/* Runs a role statement on the loop's thread and waits for it. */
 static int run_roles(struct node_session *session, struct cql_admin *admin)
 {
     struct node *node = session->node;
@@ -283,6 +285,8 @@ static const struct cql_port_ops session_ops = {.timestamp = session_timestamp,
 
 /* Queries. */
 
+/* Parses and prepares the statement. If that fails and the backend is a foreign cluster
+ * (cassandra://), has the cluster prepare it instead. */
 static int prepare(struct node_query *query, struct base_slice text, struct base_err *err)
 {
     struct node_session *session = query->client.session;
@@ -384,6 +388,7 @@ static bool is_write(const struct node_query *query)
     return part != NULL;
 }
 
+/* Frees the previous result and initializes query->exec for a new execution. */
 static void begin(struct node_query *query, const struct cql_value *values, size_t value_count,
                   const struct node_query_options *options)
 {
@@ -407,6 +412,7 @@ static void begin(struct node_query *query, const struct cql_value *values, size
     query->executed = true;
 }
 
+/* Returns the error of the execution, or sets *result. */
 static int finish(struct node_query *query, const struct cql_result **result, struct base_err *err)
 {
     const struct cql_exec *exec = &query->exec;
@@ -544,6 +550,7 @@ static const char *target_noun(const char *target)
                                            : "type";
 }
 
+/* Appends a short description of what a statement without result rows did. */
 static int put_summary(const struct node_query *query, struct base_buf *out, struct base_err *err)
 {
     const struct cql_result *r = &query->exec.result;

@@ -131,6 +131,7 @@ struct definition {
     bool attached; /* the table already existed */
 };
 
+/* Returns EXISTS if the table `there` differs from the definition. */
 static int check_same(struct node_session *session, struct base_arena *arena,
                       const struct base_schema *schema, const struct base_table *there,
                       const struct definition *d, struct base_err *err)
@@ -159,6 +160,8 @@ static int check_same(struct node_session *session, struct base_arena *arena,
     return rc;
 }
 
+/* Implements nodei_ddl_fn. Builds the CREATE TABLE change, or compares an existing table with the
+ * definition in `ctx`. */
 static int analyze(struct node_session *session, struct base_arena *arena,
                    const struct base_schema *schema, void *ctx, struct base_change *change,
                    bool *nothing, struct base_err *err)

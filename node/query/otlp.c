@@ -43,6 +43,7 @@ static void on_timer(struct net_timer *timer);
 
 /* Sending. */
 
+/* Moves the queued spans into s->body, wrapped in an OTLP export request. */
 static int put_envelope(struct nodei_spans *s)
 {
     char host_id[37];
@@ -289,6 +290,8 @@ static void spans_stop(struct nodei_cluster *cluster)
         send_spans(s);
 }
 
+/* Returns true if shutdown may proceed: no POST is in flight, or the time for shutdown has run
+ * out. */
 static bool spans_are_done(struct nodei_cluster *cluster, bool late)
 {
     const struct nodei_spans *s = get_spans(cluster);

@@ -17,7 +17,8 @@ struct node;
 struct nodei_principal;
 struct nodei_reader;
 
-/* The state of a client that runs statements, independent of its transport. */
+/* A client is the state of a connection or an internal caller that runs statements, independent of
+ * its transport. */
 
 struct nodei_trace; /* tracing.c */
 struct nodei_client {
@@ -93,10 +94,11 @@ void nodei_view_status_put(struct node *node, struct base_uuid view_id, bool bui
 
 /* The native protocol server (server/native). */
 
-/* Counters since the listener was opened, followed by gauges. */
+/* Counters since the listener was opened, followed by gauges. `errors` and `overloaded` count error
+ * responses and Overloaded responses, and `paused` counts pauses in reading from a connection. */
 struct nodei_native_stats {
     uint64_t connections_total, connections_refused, connections_timed_out, requests, errors,
-        overloaded, paused, prepared_evicted;
+        overloaded, paused, prepared_evicted; /* evicted prepared statements */
     uint64_t connections, in_flight_bytes, response_bytes, prepared, prepared_bytes;
     uint64_t read_bytes, reads_waiting; /* node/cluster/read_admission.h */
 };
@@ -117,7 +119,8 @@ BASE_MUST int nodei_query_run_for(struct node_query *query, struct nodei_query_c
                                   const struct node_query_options *options,
                                   const struct cql_result **result, struct base_err *err);
 
-/* These keep closed reads for reuse (async_read.c) and export spans (otlp.c). */
+/* Services that start and stop with the cluster. The first keeps the memory of closed reads for
+ * reuse (async_read.c), and the second exports spans (otlp.c). */
 extern const struct nodei_service nodei_reads_service, nodei_spans_service;
 
 /* Opens a source over the rows of a virtual table (blocking.c). Any thread but the loop's may call

@@ -22,6 +22,7 @@
 
 enum { WRITING_MAX = 64, TABLES_MAX = 100, VALUES = 12, TEXT_MAX = 1 << 16 };
 
+/* One write of repair history that is in flight. */
 struct history {
     struct node *node;
     struct base_arena arena;
@@ -97,6 +98,8 @@ static struct base_slice token_text(struct history *h, int64_t token)
     return copy ? base_slice_str(copy) : (struct base_slice){0};
 }
 
+/* Returns the requested ranges if `all` is set, and otherwise those that were repaired, as a
+ * set<text>. */
 static struct cql_value ranges(struct history *h, const struct repl_repair_report *r, bool all)
 {
     struct base_slice *items = base_arena_alloc(&h->arena, (r->count + 1) * sizeof *items);

@@ -51,6 +51,8 @@ struct node_scan {
     pthread_mutex_t mutex;  /* protects the following fields */
     pthread_cond_t changed; /* a page was queued or taken, or a worker ended */
     struct page *first, **last;
+    /* Pages in the queue, running workers, the index of the next unclaimed range, and finished
+     * ranges. */
     unsigned page_count, working, part, done;
     uint64_t row_count, size_bytes; /* totals so far */
     int rc;                         /* the first error */
@@ -126,6 +128,7 @@ static int enqueue_page(struct node_scan *scan, const struct cql_result *result,
     return rc;
 }
 
+/* Executes the statement for token range number `part`, and queues all its pages. */
 static int scan_part(struct node_scan *scan, struct node_query *query, unsigned part,
                      struct base_buf *paging_state, struct base_err *err)
 {

@@ -107,7 +107,7 @@ struct nodei_system_keyspaces {
      * maintained. */
     size_t next;
     char altering[AUTH_TEXT_MAX]; /* the ALTER KEYSPACE in progress */
-    uint64_t wait_ns;
+    uint64_t wait_ns;             /* Delay before the next retry. */
     bool in_flight, stopping;
 };
 
@@ -135,6 +135,7 @@ static bool is_by_dc(const struct base_keyspace *keyspace)
                             BASE_SLICE_LIT("NetworkTopologyStrategy"));
 }
 
+/* Returns true if `member` is the first member with tokens in its data centre. */
 static bool is_first_of_dc(const struct ring_state *ring, size_t member)
 {
     for (size_t i = 0; i < member; i++)
@@ -144,6 +145,8 @@ static bool is_first_of_dc(const struct ring_state *ring, size_t member)
     return ring->members[member].token_count > 0;
 }
 
+/* Returns the number of members with tokens in `dc`, or in the cluster if it is NULL, up to
+ * AUTH_REPLICAS_MAX. */
 static unsigned replicas_in(const struct ring_state *ring, const struct base_slice *dc)
 {
     unsigned n = 0;
@@ -238,6 +241,8 @@ static bool check_statement(struct nodei_system_keyspaces *k)
     return false;
 }
 
+/* Runs the remaining statements, and then any ALTER KEYSPACE of system_auth, until one is pending
+ * or fails. */
 static void run_statements(struct nodei_system_keyspaces *k)
 {
     while (k->next < BASE_COUNT(statements)) {
@@ -344,6 +349,8 @@ static void put_view_status(struct nodei_cluster *cluster, struct base_uuid view
         nodei_view_status_put(cluster->node, view_id, built);
 }
 
+/* Returns true if shutdown may proceed: nothing is in flight, or the time for shutdown has run
+ * out. */
 static bool is_done(struct nodei_cluster *cluster, bool late)
 {
     const struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);

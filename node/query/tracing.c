@@ -101,6 +101,7 @@ static uint64_t elapsed_us(const struct nodei_trace *trace)
     return (base_clock_mono(trace->node->clock).ns - trace->began_ns) / 1000;
 }
 
+/* Parses a numeric address into `out`. Returns its length, or 0 if `host` is not numeric. */
 static size_t put_address(const char *host, uint8_t out[16])
 {
     return inet_pton(AF_INET, host, out) == 1 ? 4 : inet_pton(AF_INET6, host, out) == 1 ? 16 : 0;
@@ -125,6 +126,7 @@ static void record_request(struct nodei_trace *trace, const char *what, struct b
     trace->on_request = a;
 }
 
+/* Completes the latest matching request that has no response yet. */
 static void record_response(struct nodei_trace *trace, const char *what, struct base_slice address,
                             int rc)
 {
@@ -372,6 +374,7 @@ static void write_session(struct nodei_trace *trace)
 
 static void write_events(struct nodei_trace *trace, int consistency);
 
+/* Continues after the write of the events: writes the session row, retries at ANY, or gives up. */
 static void events_taken(struct nodei_trace *trace)
 {
     int rc = trace->write.rc;

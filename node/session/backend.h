@@ -30,10 +30,10 @@ struct node_session;
 struct nodei_pages;
 struct nodei_tally;
 
-/* The row stream of a read. Zero it before first use. Its memory is reused by the next read on the
- * same backend. */
+/* The row stream of a read. Zero it before first use. When the read ends, the backend's `park`
+ * releases the stream but keeps its memory, which the next read on the same backend reuses. */
 struct nodei_stream {
-    struct base_source *source; /* includes the transaction's writes; open, parked or NULL */
+    struct base_source *source; /* includes the transaction's writes; open, released or NULL */
     struct nodei_pages *pages;  /* remote pages (node/session/pages.h) */
     bool raw;                   /* set before opening to keep tombstones for a later merge */
     bool values;                /* nothing is merged: rows come from the backend's `next` */
@@ -89,9 +89,10 @@ struct nodei_backend {
      * does not support transactions. */
     int (*transact)(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err);
-    /* Opens stream->source. `cmd` must stay valid until the stream is parked. */
+    /* Opens stream->source. `cmd` must stay valid until the stream is released with `park`. */
     int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,
                 int consistency, struct nodei_stream *stream, struct base_err *err);
+    /* Ends the read and releases what it holds, but keeps the stream's memory for reuse. */
     void (*park)(struct nodei_stream *stream);
     /* Reads the next row of a stream that has `values` set. out->pkey is empty at the end. */
     int (*next)(struct nodei_stream *stream, struct base_live_row *out, struct base_err *err);

@@ -66,6 +66,7 @@ static void waiter_signal(struct waiter *w)
     sem_post(&w->done);
 }
 
+/* Sets *ts to the wall-clock time at which the next interrupt check is due. */
 static void slice_from_now(struct timespec *ts)
 {
     clock_gettime(CLOCK_REALTIME, ts);
@@ -204,7 +205,7 @@ static struct nodei_write_call *write_call_new(struct nodei_cluster *cluster)
     return call;
 }
 
-/* Sets write->what to `spec` with a reference to its bytes or a copy of them, because the caller
+/* Sets write->spec to `spec` with a reference to its bytes or a copy of them, because the caller
  * may return before the write completes. */
 static int keep_bytes(struct repl_write *write, const struct base_write *spec, struct base_err *err)
 {
@@ -239,7 +240,8 @@ static int look_up(struct node_session *session, const struct base_table *table,
     return BASE_OK;
 }
 
-/* `timeout_ns` is 0 for the configured timeout. */
+/* Posts one attempt at a write and waits for it. `timeout_ns` is 0 for the configured timeout.
+ * Returns UNKNOWN if the session is interrupted. */
 static int write_once(struct node_session *session, const struct base_table *table,
                       const struct base_write *spec, uint64_t timeout_ns, struct base_buf *current,
                       struct base_err *err)
@@ -296,8 +298,9 @@ static int repeat_write(struct node_session *session, const struct base_table *t
                : BASE_E_TIMEOUT;
 }
 
-/* A coordinator-only node skips replicas that were reported dead, although they may be back. If
- * that can be why the write failed, it is repeated once with fresh liveness (decision 51). */
+/* Implements nodei_backend.write. A coordinator-only node skips replicas that were reported dead,
+ * although they may be back. If that can be why the write failed, it is repeated once with fresh
+ * liveness (decision 51). */
 static int write_now(struct node_session *session, const struct base_table *table,
                      const struct base_write *spec, bool durable, struct base_buf *current,
                      struct base_err *err)
@@ -319,6 +322,8 @@ static int write_now(struct node_session *session, const struct base_table *tabl
     return rc;
 }
 
+/* Runs a transaction. After UNAVAILABLE, a coordinator-only node refreshes the members' liveness
+ * and tries once more. */
 static int transact(struct node_session *session, struct base_transaction *spec,
                     struct base_err *err)
 {

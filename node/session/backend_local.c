@@ -190,6 +190,7 @@ static int add_row(struct rows *rows, struct base_slice ckey, struct base_slice 
     return rc == BASE_OK ? base_condition_rows_append(&rows->live, &rows->arena, ckey, row) : rc;
 }
 
+/* Copies the live rows that `cmd` selects into `rows`, the static row first. */
 static int read_rows(struct node_session *session, const struct base_table *table,
                      const struct base_read *cmd, int consistency, struct rows *rows,
                      struct base_err *err)
@@ -276,6 +277,7 @@ struct counting {
     struct base_err *err;
 };
 
+/* Opens a read of the stored counters, merged with the earlier results of this write. */
 static int read_counters(struct counting *c, const struct base_table *table,
                          const struct base_read *cmd, struct base_source **out)
 {
@@ -297,6 +299,8 @@ static int read_counters(struct counting *c, const struct base_table *table,
     return rc;
 }
 
+/* Adds the increments of `m` to the current values, and appends the resulting mutation to
+ * c->group. */
 static int apply_counter_update(struct counting *c, const struct base_mutation *m)
 {
     struct node *node = c->session->node;
@@ -379,6 +383,7 @@ static int write_counters(struct node_session *session, const struct base_write 
     return rc;
 }
 
+/* Evaluates and applies a conditional write under the lock of its partition. */
 static int write_if(struct node_session *session, const struct base_table *table,
                     const struct base_write *spec, struct base_buf *current, struct base_err *err)
 {
@@ -392,7 +397,7 @@ static int write_if(struct node_session *session, const struct base_table *table
 }
 
 /* Makes one attempt at a write, under the partition locks that its kind needs. A plain write to a
- * transactional table gets commit timestamps (invariant 4), unless what->keeps_timestamps is
+ * transactional table gets commit timestamps (invariant 4), unless spec->keeps_timestamps is
  * set. */
 static int write_once(struct node_session *session, const struct base_table *table,
                       const struct base_write *spec, bool durable, struct base_buf *current,
@@ -572,6 +577,7 @@ static void lazy_close(struct base_source *src)
     free(lazy);
 }
 
+/* Gives each read of the transaction a source that opens on first use. */
 static int open_rows(struct node_session *session, struct base_transaction *t, struct base_err *err)
 {
     static const struct base_source_ops ops = {lazy_partition, lazy_next, lazy_close};

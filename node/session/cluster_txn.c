@@ -82,6 +82,7 @@ int nodei_read_level(const struct base_table *table, const struct base_read *cmd
 
 /* Plain writes. */
 
+/* A plain write that is executed as one or more transactions. */
 struct plain {
     struct nodei_transaction transaction;
     struct base_transaction spec;
@@ -143,6 +144,7 @@ static void finish_write(struct plain *p)
     write->done(write);
 }
 
+/* The transaction's `decide` callback. It supplies the collected mutations unconditionally. */
 static int give_mutations(struct base_transaction *t, struct base_err *err)
 {
     const struct plain *p = t->ctx;

@@ -113,6 +113,8 @@ static int find_own_write(struct node_session *session, const struct target *tar
     return rc;
 }
 
+/* Buffers the insert and records a guard for it, unless the transaction has already written the
+ * row. */
 static int write_with_guard(struct node_session *session, const struct base_table *table,
                             const struct base_write *spec, const struct target *target,
                             struct base_err *err)
@@ -200,7 +202,8 @@ static int write_if_all_absent(struct base_transaction *t, struct base_err *err)
     return rc;
 }
 
-/* Returns INVALID, having written nothing, if the store turns out to belong to a cluster. */
+/* Tests all guards and writes the buffer in one transaction. Returns INVALID, having written
+ * nothing, if the store turns out to belong to a cluster. */
 static int commit_atomically(struct node_session *session, const struct base_schema *schema,
                              const struct base_write *spec, struct base_err *err)
 {
@@ -289,6 +292,8 @@ static int write_unguarded(struct node_session *session, const struct base_write
     return rc;
 }
 
+/* Writes each guarded row with its own lightweight transaction, and then the other mutations. Rows
+ * that were written before a failure remain. */
 static int commit_row_by_row(struct node_session *session, const struct base_schema *schema,
                              const struct base_write *spec, struct base_err *err)
 {

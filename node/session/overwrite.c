@@ -1,5 +1,6 @@
-/* Applies the timestamp rule of base/row/overwrite/overwrite.h for a session: to the commits and
- * conditional writes of a standalone store, and to writes that wait in a transaction's buffer. */
+/* Applies the timestamp rule of base/row/overwrite/overwrite.h, which raises the timestamps of a
+ * write above those of the data that it overwrites. A session uses it for the commits and
+ * conditional writes of a standalone store, and for writes that wait in a transaction's buffer. */
 #include "base/row/overwrite/overwrite.h"
 #include "base/consistency.h"
 #include "base/page/page.h"
@@ -59,7 +60,7 @@ static int read_summary(struct node_session *session, const struct base_table *t
     return rc;
 }
 
-/* Replaces *mutation with the result of the rule. */
+/* Reads the data that *mutation overwrites, and replaces *mutation with the result of the rule. */
 static int raise_mutation(struct node_session *session, const struct base_table *table,
                           struct base_overwrite rule, int consistency, struct base_arena *arena,
                           struct base_slice *mutation, struct base_err *err)
@@ -131,8 +132,9 @@ static int list_reads(struct commit *c, const struct base_transaction *t, struct
     return BASE_OK;
 }
 
-/* Without a transactional table the commit is a set of conditional inserts, and writes to other
- * partitions are plain writes. */
+/* Assigns the final timestamps to the mutation of one partition. Without a transactional table the
+ * commit is a set of conditional inserts, and writes to partitions that it has not read are plain
+ * writes. */
 static int stamp_partition(const struct commit *c, struct base_transaction_partition partition,
                            struct base_arena *arena, struct base_slice *mutation,
                            struct base_err *err)
@@ -188,8 +190,9 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
 
 /* Buffered writes. */
 
-/* A later statement of the transaction may address list elements by index, so they get their final
- * positions now. That reads the list, and the commit fails if another write changes it. */
+/* Summarizes the lists that `m` extends in *out. A later statement of the transaction may address
+ * list elements by index, so they get their final positions now. That reads the list, and the
+ * commit fails if another write changes it. */
 static int read_list_positions(struct node_session *session, const struct base_table *table,
                                const struct base_mutation *m, struct base_arena *arena,
                                struct base_slice *out, struct base_err *err)
@@ -253,7 +256,7 @@ int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
     return rc;
 }
 
-/* Closes the source. */
+/* Finds the oldest and the newest timestamp in `source`, and closes it. */
 static int take_times(struct base_source *source, int64_t *oldest, int64_t *newest,
                       struct base_err *err)
 {
@@ -273,6 +276,7 @@ static int find_oldest_buffered(struct node_session *session, const struct base_
     return rc == BASE_OK && source ? take_times(source, oldest, &unused, err) : rc;
 }
 
+/* Returns how much to add to the buffered timestamps so that all of them exceed the stored ones. */
 static uint64_t compute_shift(int64_t own_oldest, int64_t stored_newest)
 {
     return stored_newest < own_oldest ? 0 : (uint64_t)stored_newest - (uint64_t)own_oldest + 1;

@@ -167,6 +167,8 @@ void nodei_pages_free(struct nodei_pages *pages)
     pages->ops->free(pages);
 }
 
+/* Opens or reopens stream->source as the merge of the pages and `own`, the transaction's writes,
+ * which may be NULL. */
 static int merge(struct nodei_stream *stream, const struct base_read *cmd, struct base_source *own,
                  struct base_err *err)
 {

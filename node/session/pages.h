@@ -50,7 +50,8 @@ typedef int nodei_pages_ask_fn(struct node_session *session, const struct base_t
 BASE_MUST int nodei_pages_read(struct node_session *session, const struct base_table *table,
                                struct base_read *cmd, int consistency, struct nodei_stream *stream,
                                nodei_pages_ask_fn *request_next, struct base_err *err);
-/* Implements nodei_backend.park. Closes the pages and the source of the transaction's writes. */
+/* Implements the backend's `park`. Closes the pages and the source of the transaction's writes, and
+ * keeps the stream's memory for reuse. */
 void nodei_pages_park(struct nodei_stream *stream);
 
 #endif

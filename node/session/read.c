@@ -1,9 +1,9 @@
 /* Session reads. Merges the backend's stream with the open transaction's writes and returns live
  * rows through base_rows.
  *
- * A point read allocates nothing once its node_read has been used: closing parks the store's stream
- * (releases its pins but keeps its memory), and opening reuses it. No lock shared with other
- * sessions is taken; session.c explains how the table is kept alive.
+ * A point read allocates nothing once its node_read has been used: closing releases the pins of the
+ * store's stream but keeps its memory, and opening reuses it. No lock shared with other sessions is
+ * taken; session.c explains how the table is kept alive.
  *
  * Interrupts are checked every ROWS_PER_POLL rows. Token range scans and filters can skip any
  * number of rows, so they read through a wrapper source that also checks every ITEMS_PER_POLL
@@ -27,7 +27,7 @@ struct node_read {
     const struct nodei_backend *backend; /* the backend that opened `stream` */
     unsigned age;                        /* node->age when opened; detects a fork */
     bool open;
-    bool checked; /* the stream reads from `page` */
+    bool checked; /* the read is validated (read_validation.c), and the stream reads from `page` */
     struct base_buf page;
     uint32_t row_count;
     /* Wraps `stream` for `rows` when a single call may run long and must check for interrupts: */
@@ -216,7 +216,7 @@ void node_read_close(struct node_read *read)
     read->open = false;
     if (node_is_forked(read->session->node) || is_inherited(read))
         return;
-    /* Prevent base_rows_close from closing the stream, which is parked instead. */
+    /* Prevent base_rows_close from closing the stream, which is kept for reuse. */
     read->rows.source = &read->poll;
     base_rows_close(&read->rows);
     if (read->checked)

@@ -55,6 +55,7 @@ static int conflict(struct base_err *err)
                         "and run the whole transaction again");
 }
 
+/* Returns true if the reads belong, or may belong, to a transaction that was started with BEGIN. */
 static bool is_explicit(enum node_read_scope scope)
 {
     return scope == NODE_READS_TRANSACTION || scope == NODE_READS_UNKNOWN_START;
@@ -69,6 +70,7 @@ void node_session_on_transactional_access(struct node_session *session,
     session->before_transactional_ctx = ctx;
 }
 
+/* Calls the callback of node_session_on_transactional_access(), if there is one. */
 static int notify_owner(struct node_session *session, bool writes, struct base_err *err)
 {
     return session->before_transactional
@@ -156,6 +158,8 @@ static int take_page(struct base_transaction_read *read, struct base_buf *page,
                            err);
 }
 
+/* The round's `decide` callback. Compares the digest of each recorded read and supplies the
+ * mutations. A new read comes last, so its rows remain in round->page. */
 static int decide(struct base_transaction *spec, struct base_err *err)
 {
     struct round *round = BASE_CONTAINER(spec, struct round, spec);
@@ -275,6 +279,8 @@ static int run_round(struct node_session *session, const struct base_table *tabl
 
 /* Reading. */
 
+/* Creates the session's record of reads if it has none. Returns CONFLICT after an earlier
+ * conflict. */
 static int open_reads(struct node_session *session, struct base_err *err)
 {
     if (session->checked)
@@ -384,7 +390,7 @@ static int note_failure(struct node_session *session, int rc, struct base_err *e
     session->checked->conflict |= rc == BASE_E_CONFLICT;
     if (!may_be_stale || rc != BASE_E_CONFLICT)
         return rc;
-    /* An owner that prepares for a write learns when the transaction ends. */
+    /* When the callback is told of a write, the session's user learns when the transaction ends. */
     if (session->read_scope == NODE_READS_UNKNOWN_START)
         (void)notify_owner(session, true, NULL);
     if (!session->txn.open)

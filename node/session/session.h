@@ -1,5 +1,9 @@
 /* The internal interface of sessions for the rest of node/: waiting for the cluster, executing
- * writes and transactions, and reading a transaction's own writes. */
+ * writes and transactions, and reading a transaction's own writes.
+ *
+ * A transactional table is one whose `transactional_mode` enables serializable transactions; other
+ * tables are called ordinary. In unlogged mode (ringlet_batch('unlogged')) a transaction's writes
+ * are sent early and without atomicity. */
 #ifndef NODE_SESSION_SESSION_H
 #define NODE_SESSION_SESSION_H
 
@@ -44,7 +48,8 @@ struct nodei_suspended_txn {
 };
 struct nodei_suspended_txn nodei_txn_suspend(struct node_session *session);
 void nodei_txn_resume(struct node_session *session, struct nodei_suspended_txn suspended);
-/* Commits `spec`, the transaction's buffer, if its guards hold (insert_if_absent.c). */
+/* Commits `spec`, the transaction's buffer, if its guards hold. A guard is the requirement of a
+ * conditional insert that its row is still absent (insert_if_absent.c). */
 BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
                                   struct base_err *err);
 /* Commits writes of the transaction that have no guard, after validating its reads. */
@@ -67,8 +72,9 @@ bool nodei_is_counter_write(const struct node_session *session, const struct bas
 BASE_MUST int nodei_cluster_wait(struct node *node, const struct node_session *session,
                                  struct base_err *err);
 
-/* Calls nodei_enter if this process still owns the store. Otherwise returns CLOSED, and the request
- * is repeated with the node's new backend. */
+/* Calls nodei_enter, which keeps the store and its tables alive until nodei_leave, if this process
+ * still owns the store. Otherwise returns CLOSED, and the request is repeated with the node's new
+ * backend. */
 BASE_MUST int nodei_store_enter(struct node_session *session, struct base_err *err);
 /* Writes mutations to a standalone store as one commit log group. They must already include any
  * materialized view updates. */
@@ -96,8 +102,9 @@ BASE_MUST int nodei_transact_now(struct node_session *session, struct base_trans
 
 /* Issues the timestamps of one commit, and returns base_overwrite.commit_us. */
 int64_t nodei_take_commit_time(struct node *node);
-/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. It
- * is first raised above the data that the session sees, unless its commit will do that. */
+/* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. Its
+ * timestamps are first raised above those of the data that the session sees, unless its commit will
+ * do that. */
 BASE_MUST int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
                                        const struct base_write *spec, struct base_err *err);
 /* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
@@ -123,9 +130,10 @@ BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct bas
 
 /* Validation of an SQL transaction's reads of transactional tables (read_validation.c). */
 
-/* Notifies the session's owner that the table is about to be accessed, if it is transactional. Sets
- * *is_checked if the access must be validated, in which case a read goes through nodei_checked_read
- * instead of the backend. Returns the error of the owner's callback. */
+/* Calls the callback of node_session_on_transactional_access() if the table, which is about to be
+ * accessed, is transactional. Sets *is_checked if the access must be validated, in which case a
+ * read goes through nodei_checked_read instead of the backend. Returns the error of the
+ * callback. */
 BASE_MUST int nodei_prepare_access(struct node_session *session, const struct base_table *table,
                                    bool writes, bool *is_checked, struct base_err *err);
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table

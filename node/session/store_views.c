@@ -32,6 +32,8 @@ static int open_source(struct node_session *session, const struct base_read *cmd
     return rc;
 }
 
+/* Reads the stored rows of one base partition, and writes the view updates that its mutations cause
+ * to `w`. */
 static int add_updates(struct node_session *session, const struct base_view_partition *partition,
                        struct base_arena *arena, struct base_view_writer *w, struct base_err *err)
 {
@@ -88,6 +90,7 @@ struct progress {
     struct repl_view_progress found;
 };
 
+/* Callback of repl_view_progress_read(). Takes ownership of the progress of the wanted view. */
 static int take_progress(void *ctx, struct base_uuid view_id, struct repl_view_progress *progress)
 {
     struct progress *p = ctx;

@@ -92,6 +92,7 @@ static void empty(struct nodei_txn *txn)
         txn->marks[i] = (struct nodei_savepoint){.level = txn->marks[i].level};
 }
 
+/* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. */
 static int write_now(struct node_session *session, const struct base_table *table,
                      const struct base_write *spec, bool durable, struct base_buf *current,
                      struct base_err *err)
@@ -124,6 +125,7 @@ int nodei_write_unguarded(struct node_session *session, const struct base_write 
                                             : nodei_txn_send(session, spec, err);
 }
 
+/* Writes the buffered mutations, and empties the buffer on success. */
 static int apply(struct node_session *session, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -158,6 +160,7 @@ static int buffer_write(struct node_session *session, const struct base_table *t
     return rc;
 }
 
+/* Adds a write to the transaction, by reference if invariant 5 allows it. */
 static int append(struct node_session *session, const struct base_table *table,
                   const struct base_write *spec, bool durable, struct base_err *err)
 {
@@ -194,6 +197,7 @@ static bool may_be_transactional(const struct node_session *session, const struc
            session->node->backend->transact;
 }
 
+/* Like append(), but first gives the mutations of transactional tables the current time. */
 static int append_stamped(struct node_session *session, const struct base_table *table,
                           struct base_write spec, bool durable, struct base_err *err)
 {
@@ -432,6 +436,7 @@ static void mark_overlay(struct nodei_txn *txn, size_t *next_mark)
         txn->marks[(*next_mark)++].overlay_mark = lsm_overlay_mark(txn->overlay);
 }
 
+/* Applies the buffered mutations that the overlay does not have yet. */
 static int update_overlay(struct nodei_txn *txn, struct base_err *err)
 {
     size_t next_mark = 0;

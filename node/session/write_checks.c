@@ -127,6 +127,8 @@ static struct nodei_available_keyspace *find_cached(struct nodei_write_checks *c
     return oldest;
 }
 
+/* Asks the backend whether the partition can be written, unless a cached result covers the whole
+ * keyspace. */
 static int check_available(struct node_session *session, const struct nodei_backend *backend,
                            const struct base_table *table, struct base_slice pkey, int consistency,
                            struct base_err *err)
@@ -182,7 +184,8 @@ static bool next_mutation(struct walk *walk)
     return false;
 }
 
-/* COMMIT uses one level for all mutations, so the earlier ones are checked again if it changes. */
+/* Checks the availability of the partitions of the new mutations. COMMIT uses one level for all
+ * mutations, so the earlier ones are checked again if it changes. */
 static int check_replicas(struct walk *walk, const struct nodei_backend *backend,
                           struct nodei_tally *tally, int consistency, struct base_err *err)
 {

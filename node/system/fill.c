@@ -1,5 +1,5 @@
 /* Row builder for virtual system tables. Values are set by column name and encoded as a row in an
- * overlay, which is then read like any other table.
+ * overlay (a private in-memory table), which is then read like any other table.
  *
  * Invariants:
  *  1. The first error is kept and no rows are added after it, so callers check only at the end.
@@ -206,6 +206,8 @@ static int put_ckey(struct nodei_fill *fill)
     return rc == BASE_OK ? base_ckey_end(BASE_KEY_AT, &fill->ckey) : rc;
 }
 
+/* Appends the value of one column: a single cell, or one cell per element of a non-frozen
+ * collection. */
 static int put_cells(struct nodei_fill *fill, struct base_row_builder *builder,
                      const struct base_column *column, struct base_slice value)
 {
@@ -297,6 +299,7 @@ void nodei_fill_end(struct nodei_fill *fill)
     nodei_fill_discard_row(fill);
 }
 
+/* Calls `with_stored` or, if that is NULL, `with_stats` for every user table in the local store. */
 static void each_table(struct nodei_fill *fill,
                        void (*with_stats)(struct nodei_fill *fill, const struct base_table *table,
                                           const struct lsm_table_stats *stats),

@@ -50,6 +50,7 @@ const char *nodei_cluster_name(struct nodei_fill *fill)
     return name ? name : fill->node->settings.cluster_name;
 }
 
+/* Returns "127.0.0.1" for "localhost", and any other host unchanged. */
 static const char *numeric(const char *host)
 {
     return strcmp(host, "localhost") == 0 ? "127.0.0.1" : host;
@@ -95,6 +96,7 @@ static void put_tokens(struct nodei_fill *fill, const struct ring_member *member
         nodei_fill_collection(fill, "tokens");
 }
 
+/* Returns this node's index among the ring's members, or -1 if it is not a member. */
 static int self_index(const struct nodei_fill *fill)
 {
     return fill->ring && !fill->node->coordinator_only
@@ -120,6 +122,7 @@ static void put_truncations(struct nodei_fill *fill)
         nodei_fill_collection(fill, "truncated_at");
 }
 
+/* Sets the address and port columns of system.local. `self` is the result of self_index(). */
 static void put_own_addresses(struct nodei_fill *fill, int self)
 {
     const struct node *node = fill->node;
@@ -182,8 +185,8 @@ static void fill_local(struct nodei_fill *fill)
 struct peer {
     const struct ring_member *member;
     struct repl_peer_info info;
-    char host[64], native[64]; /* numeric addresses, or empty */
-    uint16_t port;
+    char host[64], native[64]; /* internode host and CQL address, each numeric or empty */
+    uint16_t port;             /* internode port */
 };
 
 static void native_text(const struct repl_native *native, char text[64])
@@ -213,6 +216,7 @@ static bool get_peer(const struct nodei_fill *fill, size_t at, struct peer *peer
     return peer->host[0] && (peer->native[0] || fill->node->coordinator_only);
 }
 
+/* Sets the columns that system.peers and system.peers_v2 have in common. */
 static void put_peer(struct nodei_fill *fill, const struct peer *peer)
 {
     const struct ring_member *m = peer->member;
@@ -287,6 +291,8 @@ struct estimate {
     uint64_t mean_bytes;
 };
 
+/* Adds the row for the tokens (after, upto]. Equal bounds stand for the whole ring of 2^64
+ * tokens. */
 static void put_estimate(struct nodei_fill *fill, const struct base_table *table,
                          const struct estimate *e, int64_t after, int64_t upto)
 {
@@ -303,6 +309,8 @@ static void put_estimate(struct nodei_fill *fill, const struct base_table *table
     nodei_fill_end(fill);
 }
 
+/* Adds a row for each of this node's primary ranges, or one for the whole ring if it is not a
+ * member. */
 static void put_estimates(struct nodei_fill *fill, const struct base_table *table,
                           const struct lsm_table_stats *stats, const char *type)
 {

@@ -226,6 +226,8 @@ static void fill_virtual_tables(struct nodei_fill *fill)
 
 /* Columns. */
 
+/* Adds the row that describes `column`. If `type` is not NULL, it is reported instead of the
+ * column's own type. */
 static void put_column(struct nodei_fill *fill, const struct base_table *table,
                        const struct base_column *column, const char *type)
 {

@@ -2,14 +2,15 @@
  *
  * The schema is one snapshot per process. The CQL analyzer builds it from the table definitions on
  * first use, and it is never changed or freed. A read computes the table's current rows (only one
- * partition's, if the read names one) into an overlay and then reads the overlay. Slices, ordering,
- * filters, limits and paging therefore use the same code as for ordinary tables.
+ * partition's, if the read names one) into an overlay, which is a private in-memory table, and then
+ * reads the overlay. Slices, ordering, filters, limits and paging therefore use the same code as
+ * for ordinary tables.
  *
  * Invariants:
  *  1. A table's id is derived from its keyspace and name, so it is the same on every node and in
  *     every run.
- *  2. The returned source is self-contained. It does not access the node after nodei_system_read()
- *     has returned. */
+ *  2. The returned source (a partition iterator) is self-contained. It does not access the node
+ *     after nodei_system_read() has returned. */
 #include <pthread.h>
 
 #include "base/checksum.h"
@@ -44,6 +45,7 @@ static struct base_uuid uuid_of(const void *bytes, size_t len)
     return id;
 }
 
+/* Replaces *schema with the snapshot that results from `change`. Leaves it unchanged on failure. */
 static int advance(struct base_schema **schema, const struct base_change *change,
                    struct base_err *err)
 {

@@ -49,20 +49,20 @@ struct nodei_fill {
     struct node *node;
     struct repl *repl;                /* NULL on a standalone node */
     const struct base_schema *schema; /* user schema, from the metadata log */
-    const struct base_schema *system;
-    const struct ring_state *ring; /* NULL on a standalone node */
-    const struct base_table *table;
+    const struct base_schema *system; /* the system keyspaces, from nodei_system_schema() */
+    const struct ring_state *ring;    /* NULL on a standalone node */
+    const struct base_table *table;   /* the system table being read */
     const struct base_read *cmd;
     int rc;
     struct base_err *err;
     /* The row being built, one value per column. A value whose data is NULL is unset. */
     struct base_slice *values;
-    struct base_arena arena;
+    struct base_arena arena; /* holds the bytes of `values` until the row ends */
     struct base_buf scratch, collection, row, mutation;
-    struct base_buf pkey, ckey;
-    uint32_t collection_count;
-    struct lsm_overlay *overlay;
-    int64_t ts_us;
+    struct base_buf pkey, ckey;  /* the encoded keys of the current row */
+    uint32_t collection_count;   /* elements in `collection`; a map entry counts as two */
+    struct lsm_overlay *overlay; /* in-memory table that collects the finished rows */
+    int64_t ts_us;               /* write timestamp of all cells */
 };
 /* Allocates the buffers and the overlay. The caller has set the fields from `node` to `cmd` and
  * zeroed the rest, and must call nodei_fill_fini() even if this fails. */

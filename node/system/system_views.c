@@ -219,6 +219,7 @@ static void fill_internode_outbound(struct nodei_fill *fill)
 
 /* Clients. */
 
+/* Returns the node's cluster state if it can report its CQL clients, and NULL otherwise. */
 static struct nodei_cluster *cluster_of(const struct nodei_fill *fill)
 {
     return fill->repl && fill->node->cluster->view ? fill->node->cluster : NULL;
@@ -304,6 +305,7 @@ static void put_table(struct nodei_fill *fill, const struct base_table *table)
     nodei_fill_put(fill, "table_name", table->name);
 }
 
+/* Adds a row with the table's name and `bytes` in MiB, rounded up. */
 static void put_mebibytes(struct nodei_fill *fill, const struct base_table *table, uint64_t bytes)
 {
     put_table(fill, table);

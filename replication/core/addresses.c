@@ -1,9 +1,11 @@
-/* Routes to members that have moved, and resolved seeds (addresses.h). */
+/* Routes, which override the ring's address of a member that has moved, and the resolved addresses
+ * of the seeds (addresses.h). */
 #include "replication/core/addresses.h"
 
 #include "base/checksum.h"
 #include "replication/replication.h"
 
+/* Returns the index of the host's route, or `repl->route_count` if it has none. */
 static size_t find_index(const struct repl *repl, struct base_uuid host_id)
 {
     size_t at = 0;

@@ -37,6 +37,8 @@ static const char *store_name(const struct repl_store_op *op)
     return op->kind == REPL_STORE_WRITE ? "WRITE" : op->kind == REPL_STORE_READ ? "READ" : "STORE";
 }
 
+/* Undoes the accounting of repli_store_submit(), restores the submitter's `done`, and reports a
+ * successful write to Paxos if that has unapplied proposals. */
 static void finish_store_op(struct repl *repl, struct repl_store_op *op)
 {
     if (BASE_UNLIKELY(op->observer))
@@ -62,6 +64,8 @@ static void store_op_done(struct repl_store_op *op)
     repli_event_end(repl);
 }
 
+/* Returns whether the operation must be refused while this replica's data is too old. Reads and
+ * writes of internal tables are allowed, and so is importing blocks. */
 static bool touches_user_table(const struct repl *repl, const struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);

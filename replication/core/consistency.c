@@ -170,6 +170,8 @@ unsigned repli_read_required(const struct repl *repl, const struct repli_need *n
     return n ? n : 1;
 }
 
+/* Returns UNAVAILABLE if too few members of `set` are alive. Sets `required` and `alive` in
+ * `outcome`. */
 static int check_set(const struct repl *repl, const struct repli_need *need,
                      const struct ring_placement *placement, const struct ring_range *range,
                      const struct ring_set *set, struct repl_outcome *outcome)

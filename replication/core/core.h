@@ -1,7 +1,9 @@
 /* Internal state and services shared by all subsystems: timers, RPCs, admission control, snapshots
  * and consistency levels. replication/README.md describes the directories.
  *
- * All code runs on one thread, inside events. These rules apply to every file:
+ * All code runs on one thread, inside events. An event is one entry into the module, for a message,
+ * a timer, a request or a completed port operation. Ports are the injected interfaces in ports.h.
+ * These rules apply to every file:
  *  1. The callback of a caller, a port or an RPC never runs from inside the function that starts
  *     the operation. The exception is `done` of client requests.
  *  2. An object is not accessed after its `done` has been called, because that may free it.
@@ -57,7 +59,8 @@ struct repli_timer {
 };
 /* Returns the monotonic time in nanoseconds at which the current event began. */
 uint64_t repli_now(const struct repl *repl);
-/* These return trusted time (base/timestamp/trusted_time.h). Only the comparison of clocks may read
+/* These return trusted time: the system clock while it agrees with the cluster time, and the
+ * cluster time otherwise (base/timestamp/trusted_time.h). Only the comparison of clocks may read
  * the wall clock of the port directly. */
 int64_t repli_now_us(const struct repl *repl);
 int64_t repli_now_s(const struct repl *repl);
@@ -92,10 +95,10 @@ struct repli_call {
     struct base_shared *bytes;
     struct base_uuid to; /* zero for a seed */
     uint64_t id, sent_ns;
-    struct repli_timer timer;
+    struct repli_timer timer;     /* the timeout; fires at once if sending failed */
     struct base_hash_entry by_id; /* in repl->calls */
     uint64_t observer;            /* trace observer id, or 0 */
-    int early_rc;
+    int early_rc;                 /* the error from sending, which `timer` reports; else 0 */
     uint8_t verb;
     bool pending, unanswered;
 };
@@ -206,7 +209,7 @@ struct repli_decisions {
 
 /* A measurement of another node's wall clock (replication/gossip/clock_skew.c). */
 struct repli_clock {
-    bool known;
+    bool known;       /* a sample has been taken */
     int64_t wall_us;  /* its wall clock minus the local monotonic clock */
     uint64_t trip_us; /* round-trip time of the sample, which arrived at `at_ns` */
     uint64_t at_ns;
@@ -242,9 +245,10 @@ struct repl {
     int64_t cluster_wall_us, clock_ahead_us;
     /* `cluster_wall_us` reflects all live members, or a majority that agrees. */
     bool has_all_clocks;
-    int64_t reference_us; /* base/timestamp/trusted_time.h */
-    /* When the dispute over the reference began, or 0. On a coordinator-only node, when the
-     * reference was last contradicted. */
+    /* the measured cluster time minus the monotonic clock (base/timestamp/trusted_time.h) */
+    int64_t reference_us;
+    /* When the local clock or the cluster time began to contradict `reference_us`, or 0. On a
+     * coordinator-only node, when the reference was last contradicted. */
     uint64_t disputed_ns;
     struct repli_clock own_clock;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
@@ -256,20 +260,21 @@ struct repl {
     size_t resolved_seed_count;
     /* Timers, RPCs and dispatch. */
     struct base_timer_heap timers;
-    uint64_t alarm_ns;
+    uint64_t alarm_ns;            /* the time last passed to the alarm port */
     struct base_hash_table calls; /* pending calls; the hash is the id */
-    uint64_t next_id;
-    /* deferred requests, such as those of a later epoch */
+    uint64_t next_id;             /* id of the next outgoing message */
+    /* FIFO of peers' requests that wait until this node has caught up, for example with a later
+     * epoch */
     struct repl_inbound *behind, **behind_end;
     struct repli_timer behind_timer;
     size_t client_requests; /* writes, reads and metadata changes in flight */
-    /* Pending store operations: all of them, the writes, and the writes submitted before the ring's
-     * fence epoch. */
+    /* Pending store operations: all of them, the writes, and the writes submitted before range
+     * ownership last changed (`ring->fence`). */
     size_t store_ops, store_writes, older_writes;
     /* Pending writes submitted before the current schema, which may have a view that they do not
      * update. */
     size_t before_views;
-    uint64_t views_epoch;
+    uint64_t views_epoch; /* epoch of the latest schema that has materialized views */
     /* Votes and log entries being written to disk, plus peers' requests that wait for the metadata
      * log. */
     size_t meta_ops;
@@ -279,8 +284,10 @@ struct repl {
     bool is_too_old;
     /* The wall-clock time at which the data directory was last known to be current. */
     int64_t current_s;
-    /* An epoch since which the purge horizon has not moved. A peer that is behind it may be an old
-     * copy that has not found out yet, so its reads and writes are refused until it catches up. */
+    /* An epoch since which the purge horizon (the time of the last recorded repair, before which
+     * tombstones may be purged) has not moved. A peer that is behind it may run on an old copy of
+     * its directory without having found out yet, so its reads and writes are refused until it
+     * catches up. */
     uint64_t horizon_epoch;
     /* The join was rejected. This node may be a copy of a live member, with the same identity. */
     bool is_refused;
@@ -294,11 +301,11 @@ struct repl {
     const struct repli_decisions *decisions;
     size_t undecided;   /* partitions with a possibly chosen write that is not applied here yet */
     bool is_abstaining; /* this node has lost Paxos state (replication/paxos/recovery.c) */
-    struct repli_fence *fences; /* mirror of the store's fences (fences.h) */
+    struct repli_fence *fences; /* ranges where the store may have lost data (fences.h) */
     size_t fence_count;
     struct repli_timer fences_timer;
     struct repl_stats stats;
-    struct repl_trace_observer *observers;
+    struct repl_trace_observer *observers; /* list of the registered trace observers */
     /* The trace observer for operations that start now (0 if none), and the last id assigned. */
     uint64_t observer, last_observer_id;
     /* Private state of the subsystems. */
@@ -324,7 +331,8 @@ struct repl {
     struct repli_old_copy *old_copy;
     struct repli_paxos *paxos;
     struct repli_coordinator_only *coordinator_only;
-    /* The schema leases that this member has granted (replication/core/leases.c). */
+    /* The schema leases that this member has granted. A lease lets another node rely on the schema
+     * of one epoch for a while without asking (replication/core/leases.c). */
     struct {
         uint64_t epoch, end_ns; /* of the latest lease */
         uint64_t older_end_ns;  /* of the latest lease for an earlier epoch than that */

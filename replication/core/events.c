@@ -1,4 +1,6 @@
-/* Event scopes and timers. The clock is read once per event, and timers form a pairing heap. */
+/* Event scopes and timers. An event is one entry into the replication module, for a message, a
+ * timer, a request or a completed operation. The clock is read once per event, and timers form a
+ * pairing heap. */
 #include "base/clock.h"
 #include "base/timestamp/trusted_time.h"
 #include "replication/core/core.h"
@@ -10,6 +12,8 @@ void repli_event_begin(struct repl *repl)
         repl->now_ns = base_clock_mono(repl->ports.clock).ns;
 }
 
+/* Asks the owner to call repl_tick() when the earliest timer is due, unless that is already
+ * arranged. */
 static void set_alarm(struct repl *repl)
 {
     uint64_t at = repl->timers.first ? repl->timers.first->due_ns : UINT64_MAX;

@@ -1,4 +1,9 @@
-/* The mirror of the store's fences (fences.h). */
+/* Keeps a copy of the local store's list of fences, and notifies the subsystems when it changes.
+ *
+ * A fence quarantines a key range of a table in which this replica may have lost data, for example
+ * in a corrupt SSTable. Healing (replication/repair/heal.c) fetches the range from other replicas
+ * again and then removes the fence. Each entry of the copy also records the progress of that work:
+ * the keys to restore, and the next key to fetch. */
 #include "replication/core/fences.h"
 
 #include <stdlib.h>
@@ -47,7 +52,9 @@ void repli_fences_notify_later(struct repl *repl)
     repli_timer_arm_after(repl, &repl->fences_timer, RETRY_NS);
 }
 
-/* Reloads the store's list of fences and returns whether it has changed. */
+/* Reloads the store's list of fences and returns whether it has changed. A known fence keeps its
+ * progress, and a new one starts at its first key. On failure, keeps the old list and schedules a
+ * retry. */
 static bool read_list(struct repl *repl)
 {
     struct repl_fence *listed = NULL;
@@ -88,8 +95,8 @@ void repli_fences_refresh(struct repl *repl)
 void repl_on_fences(struct repl *repl)
 {
     repli_event_begin(repl);
-    /* Notify the subsystems even if the list is unchanged: `scrub` may have raised a fence and
-     * cleared it again since the last call. */
+    /* Notify the subsystems even if the list is unchanged: `scrub` may have added a fence and
+     * removed it again since the last call. */
     (void)read_list(repl);
     repli_fences_notify(repl);
     repli_event_end(repl);
@@ -109,6 +116,9 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
     return any;
 }
 
+/* Streaming passes the source's fences on to the new replicas only if no other replica could supply
+ * the data: the range has a single previous owner, that owner remains a replica, and some new
+ * replica has yet to stream the range. */
 bool repli_move_copies_fences(const struct ring_move *move)
 {
     return move && move->from.count == 1 && move->lacking.count > 0 &&

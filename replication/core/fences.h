@@ -1,8 +1,10 @@
 /* The fences of the local store, as replication sees them (decision 47).
  *
- * A fence is a key range of a table in which this replica may have lost data. It is unrelated to
- * ring_state.fence, which is an epoch. This file mirrors the store's list. The subsystems react to
- * changes in their `on_fences` function, and replication/repair/heal.c clears the fences. */
+ * A fence quarantines a key range of a table in which this replica may have lost data, for example
+ * in a corrupt SSTable. It is unrelated to ring_state.fence, which is an epoch. This file keeps a
+ * copy of the store's list. The subsystems react to changes in their `on_fences` function. To heal
+ * a fence is to fetch its range from other replicas again and then clear it, which
+ * replication/repair/heal.c does. */
 #ifndef REPLICATION_CORE_FENCES_H
 #define REPLICATION_CORE_FENCES_H
 
@@ -10,13 +12,15 @@
 
 struct ring_move;
 
+/* One of the store's fences, with the progress of healing it. */
 struct repli_fence {
     struct repl_fence range;
     bool is_new;      /* it was not in the previous list; meaningful during `on_fences` */
     bool is_released; /* the lost data is restored, so `clearing` may be cleared */
     bool is_blocked;  /* healing waits for a replica or for the operator */
-    /* The keys to clear: all of the fence, unless every replica has lost some. Those before `next`
-     * have been refetched. This progress survives failed attempts, but not a restart. */
+    /* The keys to take out of quarantine: all of the fence, unless every replica has lost some.
+     * Those before `next` have been refetched. This progress survives failed attempts, but not a
+     * restart. */
     struct base_key_range clearing;
     struct base_key_bound next;
     unsigned failures; /* consecutive failed attempts */
@@ -36,8 +40,9 @@ struct repli_fence *repli_fence_find(const struct repl *repl, uint64_t id);
 bool repli_table_has_fence(const struct repl *repl, struct base_uuid table_id);
 /* Returns whether the table has fences that are all expected to heal soon. Refreshes the list. */
 bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id);
-/* Returns whether the new replicas of a move (may be NULL) copy the source's blocked fences instead
- * of waiting for them. That requires a single source that remains a replica. */
+/* Returns whether the new replicas of a pending range (`move`, which may be NULL) inherit the
+ * source's blocked fences instead of waiting for them to heal. That depends only on the replica
+ * sets: it requires a single source that remains a replica. */
 bool repli_move_copies_fences(const struct ring_move *move);
 void repli_fences_close(struct repl *repl);
 

@@ -70,17 +70,18 @@ struct repl_alarm_ops {
 };
 
 enum repl_store_kind {
-    REPL_STORE_WRITE,
-    REPL_STORE_READ,
-    REPL_STORE_SYNC,
-    REPL_STORE_COUNT,
-    REPL_STORE_REPAIR_BEGIN,
-    REPL_STORE_REPAIR_END,
-    REPL_STORE_BLOCKS,
-    REPL_STORE_RAISE_FENCE,
-    REPL_STORE_CLEAR_FENCE,
+    REPL_STORE_WRITE,        /* applies a group of mutations */
+    REPL_STORE_READ,         /* executes a read command */
+    REPL_STORE_SYNC,         /* makes earlier writes durable */
+    REPL_STORE_COUNT,        /* estimates the selectivity of indexes */
+    REPL_STORE_REPAIR_BEGIN, /* starts an incremental repair */
+    REPL_STORE_REPAIR_END,   /* records the ranges that it repaired */
+    REPL_STORE_BLOCKS,       /* one step of streaming SSTable blocks */
+    REPL_STORE_RAISE_FENCE,  /* quarantines a range (struct repl_fence) */
+    REPL_STORE_CLEAR_FENCE,  /* ends the quarantine of restored keys */
 };
-/* Keys of a table in which the store may have lost data, as lsm/fence.h describes them. */
+/* A fence: a quarantined key range of a table in which the store may have lost data (lsm/fence.h).
+ * To salvage it is to replace the corrupt file by a copy of its readable blocks. */
 struct repl_fence {
     uint64_t id;
     struct base_uuid table_id;
@@ -107,7 +108,7 @@ enum repl_blocks_step {
     REPL_BLOCKS_EXPORT_CLOSE,
     REPL_BLOCKS_IMPORT, /* table_id, spans → number */
     REPL_BLOCKS_TAKE,   /* number, piece */
-    REPL_BLOCKS_COMMIT,
+    REPL_BLOCKS_COMMIT, /* adds the imported data to the table */
     REPL_BLOCKS_IMPORT_CLOSE,
 };
 #define REPL_BLOCKS_SPANS_MAX 64
@@ -119,12 +120,12 @@ struct repl_blocks {
     struct base_uuid table_id;
     size_t span_count; /* at most REPL_BLOCKS_SPANS_MAX */
     const struct repl_span *spans;
-    uint64_t number, files, size_bytes;
+    uint64_t number, files, size_bytes; /* identifies the open export or import */
     /* COMMIT: the epoch of the request to the source. The result is STALE if the table was
      * truncated since. */
     uint64_t epoch;
-    size_t size_max;
-    struct base_slice place;
+    size_t size_max;               /* READ: approximate size of the piece in bytes */
+    struct base_slice place;       /* READ: a cursor; empty at first, then the previous `next` */
     struct base_buf *piece, *next; /* owned by the submitter */
 };
 /* The same values as enum lsm_durability. */
@@ -244,21 +245,21 @@ struct repl_meta_ops {
 /* Features added after the first release. Each may be used only once all members support it
  * (features.c). */
 enum repl_feature {
-    REPL_FEATURE_LEAVE_OUT,
+    REPL_FEATURE_LEAVE_OUT, /* repairs that exclude a member */
     REPL_FEATURE_TRANSACTIONS,
     REPL_FEATURE_COUNTERS,
     REPL_FEATURE_VIEWS,
-    REPL_FEATURE_VIEW_CONDITIONS,
-    REPL_FEATURE_DEGRADED_GOSSIP,
-    REPL_FEATURE_WRITE_EPOCHS,
-    REPL_FEATURE_FENCES,
-    REPL_FEATURE_CELL_TIMESTAMPS,
-    REPL_FEATURE_PROPOSAL_IDS,
-    REPL_FEATURE_REBUILD,
-    REPL_FEATURE_LOG_HISTORY,
-    REPL_FEATURE_DATED_HINTS,
-    REPL_FEATURE_PAXOS_RECORDS,
-    REPL_FEATURE_TEST_ONLY, /* for tests */
+    REPL_FEATURE_VIEW_CONDITIONS, /* views with multi-column or CONTAINS relations */
+    REPL_FEATURE_DEGRADED_GOSSIP, /* degraded states in gossip */
+    REPL_FEATURE_WRITE_EPOCHS,    /* epoch stamps on deferred writes */
+    REPL_FEATURE_FENCES,          /* the FENCES and PAXOS_STATUS requests */
+    REPL_FEATURE_CELL_TIMESTAMPS, /* per-cell timestamps in Paxos */
+    REPL_FEATURE_PROPOSAL_IDS,    /* identifiers of Paxos proposals */
+    REPL_FEATURE_REBUILD,         /* rebuilding several outdated replicas at once */
+    REPL_FEATURE_LOG_HISTORY,     /* metadata log history in checkpoints */
+    REPL_FEATURE_DATED_HINTS,     /* forwarded hints carry their age */
+    REPL_FEATURE_PAXOS_RECORDS,   /* streaming of completed Paxos rounds */
+    REPL_FEATURE_TEST_ONLY,       /* for tests */
     REPL_FEATURE_COUNT,
 };
 struct repl_feature_info {
@@ -368,7 +369,8 @@ struct repl_ports {
     /* Returns the store's fences in an array that the caller frees, or NOMEM. Must not block. NULL
      * if the store never has any. */
     int (*list_fences)(void *ctx, struct repl_fence **out, size_t *count);
-    /* Permits the store to salvage the table's pending fences (lsm_fences_salvage). */
+    /* Permits the store to salvage the table's pending fences (lsm_fences_salvage). With `keep`,
+     * the store retains each corrupt file, because other replicas may lack some of its data. */
     void (*salvage)(void *ctx, struct base_uuid table_id, bool keep);
     /* Called when the published snapshots, a peer's liveness or client address, or this node's
      * stage have changed. May be NULL. */
@@ -392,19 +394,21 @@ struct repl_initial {
     struct base_schema *schema;
     struct ring_state *ring;    /* of the same epoch as `schema` */
     struct base_slice acceptor; /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
-    int64_t current_s;          /* the le64 last PUT under REPL_CURRENT_KEY, or 0 */
+    /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */
+    int64_t current_s;
 };
 #define REPL_ACCEPTOR_KEY "paxos"
 #define REPL_CURRENT_KEY "current_s"
 
+/* The lifecycle state of a node. */
 enum repl_stage {
     REPL_STARTING, /* discovering the cluster */
     REPL_JOINING,
     REPL_MEMBER, /* NORMAL: serving requests */
     /* The join was rejected, and the node should stop. repl_stage_text() gives the reason. */
     REPL_REFUSED,
-    REPL_DRAINED,
-    REPL_LEFT, /* decommissioned as requested; the node should exit */
+    REPL_DRAINED, /* shutting down after repl_drain() */
+    REPL_LEFT,    /* decommissioned as requested; the node should exit */
 };
 
 /* Streaming statistics of this node. */
@@ -416,7 +420,7 @@ struct repl_streaming_stats {
 /* Progress of streaming one table as whole SSTable blocks. */
 struct repl_stream {
     struct base_uuid peer, table_id;
-    bool sends;
+    bool sends;                                    /* true if outgoing, false if incoming */
     uint64_t files_done, files, bytes_done, bytes; /* the totals are estimates */
 };
 
@@ -434,7 +438,7 @@ struct repl_native {
 struct repl_peer_info {
     struct base_uuid host_id;
     bool alive;
-    double phi;
+    double phi;                   /* the failure detector's suspicion level */
     uint32_t generation, version; /* of its gossip state */
     uint64_t epoch;               /* latest epoch seen in its gossip or messages */
     uint64_t load_bytes;
@@ -479,7 +483,7 @@ struct repl_outcome {
     unsigned required, received, alive, failures; /* numbers of replicas */
     struct repl_failed failed[REPL_FAILED_MAX];   /* the first min(failures, REPL_FAILED_MAX) */
     enum repl_write_type write_type;
-    bool data_present;
+    bool data_present; /* reads: a replica returned data, not just a digest */
     uint64_t repaired; /* reads: mutations that read repair wrote to replicas */
     /* Repair reads: approximate number of bytes before the page that matched and were skipped. */
     uint64_t equal_bytes;

@@ -46,6 +46,7 @@ void repli_call_end_undelivered(struct repl *repl, struct repli_call *call)
     subsystem->on_undelivered(repl, to);
 }
 
+/* Ends a call whose deadline has passed, or whose request could not be sent. */
 static void call_timed_out(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_call *call = BASE_CONTAINER(timer, struct repli_call, timer);
@@ -75,6 +76,7 @@ static uint32_t timeout_ms(uint64_t ns)
     return ms == 0 ? 1 : ms > UINT32_MAX ? UINT32_MAX : (uint32_t)ms;
 }
 
+/* Passes the message to the transport. A route (addresses.h) overrides the address in `to`. */
 static int send_message(struct repl *repl, struct repli_peer to, enum repl_lane lane,
                         const struct base_message *message)
 {
@@ -163,6 +165,8 @@ static void add_clock_sample(const struct repl *repl, const struct repl_inbound 
     message->received_us = message->sent_us - (int64_t)(held_ns / 1000);
 }
 
+/* Sends a reply with the additional `flags` and releases `in`. A one-way request is only
+ * released. */
 static void reply(struct repl *repl, struct repl_inbound *in, unsigned flags,
                   struct base_slice body)
 {

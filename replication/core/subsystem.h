@@ -33,7 +33,8 @@ struct repli_subsystem {
     /* Report that a peer has come back up, and that a message could not be delivered to a peer. */
     void (*on_alive)(struct repl *repl, struct base_uuid host_id);
     void (*on_undelivered)(struct repl *repl, struct base_uuid host_id);
-    /* The store's fences have changed (fences.h). Also called before `start` if there are any. */
+    /* Called when the store's fences (key ranges in which it may have lost data, see fences.h) have
+     * changed. Also called before `start` if there are any. */
     void (*on_fences)(struct repl *repl);
     /* Called before a request is admitted. */
     void (*on_request)(struct repl *repl);

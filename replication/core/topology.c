@@ -1,5 +1,9 @@
 /* The current schema and ring snapshots, which share one epoch, the cache of replica placements
- * derived from them, and the status of members. */
+ * derived from them, and the status of members.
+ *
+ * `ring->fence` is the last epoch at which range ownership changed. `horizon_epoch` is an epoch
+ * since which no further repair has been recorded, so that no more tombstones have become
+ * purgeable. */
 #include "base/health/degraded.h"
 #include "base/schema/tombstone_gc.h"
 #include "replication/core/addresses.h"

@@ -58,7 +58,7 @@ enum repl_verb {
     REPL_VERB_PAXOS_DONE = 62,    /* one-way: these rounds are complete */
     REPL_VERB_PAXOS_RECORDS = 63, /* token range → a page of the records of completed rounds */
     REPL_VERB_PAXOS_STATUS = 82, /* empty → abstains u8, highest ballot, age of the oldest value */
-    /* replication/read/refetch.c */
+    /* replication/read/refetch.c. A fence is a key range in which a replica may have lost data. */
     REPL_VERB_FENCES =
         80, /* table id, key → whether it is fenced or lost, and how far that holds */
     REPL_VERB_SALVAGE = 81, /* as READ, but returns what is left inside fences */

@@ -43,7 +43,7 @@ struct repli_counter_task {
     uint64_t deadline_ns;
     struct repli_counter_update *local_update; /* set while this node is the leader */
     struct repli_failed_leaders failed;
-    bool busy;
+    bool busy; /* this slot holds a mutation */
 };
 
 /* A client's request. */
@@ -51,18 +51,19 @@ struct counter_request {
     struct repl *repl;
     struct repl_write *write;
     struct counter_request *next, **prev;
-    struct base_shared *bytes;
+    struct base_shared *bytes;    /* keeps the mutations alive */
     struct base_reader remaining; /* mutations not yet started */
     size_t remaining_count, in_flight, applied_count;
     uint64_t started_ns, timeout_ns;
-    size_t admitted;
+    size_t admitted; /* bytes charged to admission control */
     int consistency;
     bool failed, maybe_applied, running;
     size_t task_count;
     struct repli_counter_task tasks[];
 };
 
-/* The generation that a peer reported in its last response. */
+/* The generation (number of starts) that a peer reported in its last response. A leader accepts
+ * only requests that name its current generation. */
 struct peer_generation {
     struct base_uuid host_id;
     uint32_t generation;
@@ -70,7 +71,7 @@ struct peer_generation {
 
 struct repli_counters {
     struct counter_request *requests;
-    struct peer_generation known[PEERS_MAX];
+    struct peer_generation known[PEERS_MAX]; /* a cache, indexed by a hash of the host ID */
 };
 
 static void advance_request(struct repl *repl, struct counter_request *c);
@@ -83,6 +84,7 @@ static struct peer_generation *peer_slot(const struct repl *repl, struct base_uu
     return &repl->counters->known[base_get_le64(host_id.b) % PEERS_MAX];
 }
 
+/* Returns the host's cached generation, or 0 if it is unknown. */
 static uint32_t generation_of(const struct repl *repl, struct base_uuid host_id)
 {
     const struct peer_generation *known = peer_slot(repl, host_id);
@@ -322,6 +324,8 @@ static void read_failure(const struct base_message *reply, struct repli_counter_
     result->uptime_us = read ? n[4] : 0;
 }
 
+/* Handles the outcome of a COUNTER request, and decides whether the update may have been
+ * applied. */
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply)
 {
@@ -412,6 +416,7 @@ static void start_task(struct repl *repl, struct repli_counter_task *task)
         send_to_leader(repl, task, leader);
 }
 
+/* Retries the mutation after its delay or, if this node is leading it, times it out. */
 static void task_timer_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_counter_task *task = BASE_CONTAINER(timer, struct repli_counter_task, timer);

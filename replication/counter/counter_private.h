@@ -18,7 +18,7 @@ struct repli_counter_result {
     /* If not 0, the leader's uptime in µs. An older request may have been applied by its previous
      * process. */
     uint64_t uptime_us;
-    struct base_slice text;
+    struct base_slice text; /* error message */
 };
 
 /* One counter mutation that is queued or being applied at its leader. */
@@ -28,10 +28,10 @@ struct repli_counter_update {
     struct base_shared *bytes; /* buffer that holds `mutation`; NULL if the message holds it */
     struct base_uuid table_id;
     struct base_slice pkey;
-    bool only_adds;
+    bool only_adds; /* the mutation has no deletions, so it can be merged with others */
     int consistency;
     uint64_t deadline_ns;
-    size_t admitted;
+    size_t admitted; /* bytes charged to admission control */
     /* The requester: a peer (`in`) or a local client (`task`). `task` becomes NULL if the client is
      * answered first. */
     struct repl_inbound *in;
@@ -55,9 +55,9 @@ BASE_MUST int repli_counter_find_leader(struct repl *repl, struct base_slice mut
                                         struct base_mutation *m, int *leader,
                                         struct repl_outcome *outcome);
 
-/* Applies a counter update with this node as its leader. Takes ownership of `update` (from
- * malloc) and its contents, even on failure. The result is reported by a reply to the peer or
- * through repli_counting_ended(), possibly before this function returns. */
+/* Applies a counter update with this node as its leader. Takes ownership of `update` (from malloc)
+ * and its contents, even on failure. The result is reported by a reply to the peer or through
+ * repli_counter_end_task(), possibly before this function returns. */
 void repli_counter_lead(struct repl *repl, struct repli_counter_update *update);
 /* Reports the result of one mutation to its coordinator, which retries it if that is safe and
  * useful, and otherwise continues or completes the request. */

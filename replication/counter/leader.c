@@ -40,10 +40,11 @@
 
 enum stage { STAGE_BEGIN, STAGE_READING, STAGE_WRITING };
 
+/* The waiting updates of the partitions that hash to this queue. */
 struct queue {
     struct repli_counter_update *head, **end;
-    struct round *round;
-    bool running;
+    struct round *round; /* the round that is reading or writing, or NULL */
+    bool running;        /* run_queue() is active */
 };
 
 /* Updates of one partition at one consistency level that are applied together. */
@@ -54,21 +55,22 @@ struct round {
     struct round *next, **prev;
     enum stage stage;
     struct repli_counter_update *updates;
-    struct base_mutation mutation; /* the merged updates; points into them or into the arena */
-    size_t count;
+    struct base_mutation mutation;    /* the merged updates; points into them or into the arena */
+    size_t count;                     /* number of `updates` */
     struct base_arena arena, scratch; /* `scratch` is for the store's thread */
     struct base_schema *schema;       /* keeps the table definition alive */
-    uint64_t epoch;
-    int64_t truncated_us;
-    bool durable;
+    uint64_t epoch;                   /* metadata epoch at the time of the read */
+    int64_t truncated_us;             /* the table's truncation time when the round began */
+    bool durable;                     /* the keyspace's durable_writes */
     struct base_read cmd;
     struct base_uuid counter_id;
-    int64_t now;
+    int64_t now;            /* write timestamp in microseconds */
     struct base_buf shards; /* the resulting mutation, with this node's shards */
     struct base_shared *bytes;
-    struct repl_write write;
+    struct repl_write write; /* replicates `shards` */
 };
 
+/* Identifies a received message, for duplicate detection. */
 struct seen {
     struct base_uuid sender;
     uint32_t generation;
@@ -78,13 +80,13 @@ struct seen {
 struct repli_counter_leader {
     struct seen seen[SEEN_MAX]; /* recent messages, hashed by sender and message id */
     struct queue queues[QUEUES];
-    struct round *rounds;
-    size_t count;
+    struct round *rounds; /* all rounds, including those being replicated */
+    size_t count;         /* updates queued or in progress */
     struct base_uuid counter_id;
     uint64_t started_ns;
     bool has_counter_id;     /* `counter_id` is valid; otherwise a new id is generated on demand */
     struct ring_state *ring; /* the previous ring state, if it had pending ranges */
-    uint64_t fence;
+    uint64_t fence;          /* the last known epoch at which ownership changed */
 };
 
 /* Completing updates. */
@@ -98,7 +100,7 @@ static void free_update(struct repl *repl, struct repli_counter_update *update)
 }
 
 /* Replies to a COUNTER request. The detail of a failure is the u8 `maybe_applied`, followed by the
- * varints required, received, alive, failures and began_us. */
+ * varints `required`, `received`, `alive`, `failures` and `uptime_us`. */
 static void reply(struct repl *repl, struct repl_inbound *in,
                   const struct repli_counter_result *result)
 {
@@ -337,7 +339,8 @@ static enum repl_progress step(struct repl *repl, struct round *r)
         fail_round(repl, r, rc, false, &outcome.err);
         return REPL_DONE;
     case STAGE_READING:
-        if (rc != BASE_OK) { /* If the row is fenced, the coordinator picks another leader. */
+        /* CORRUPT means that the row may be lost here; the coordinator picks another leader. */
+        if (rc != BASE_OK) {
             fail_round(repl, r, rc == BASE_E_CORRUPT ? BASE_E_UNAVAILABLE : rc, false,
                        &r->store_op.err);
             return REPL_DONE;
@@ -407,6 +410,8 @@ static int merge_updates(struct round *r)
     return rc != BASE_OK || base_mutation_decode(&in, &r->mutation) ? rc : BASE_E_CORRUPT;
 }
 
+/* Merges the round's updates into one mutation, and builds the command that reads the counters that
+ * it affects. */
 static int fill_round(struct round *r, struct base_err *err)
 {
     int rc = merge_updates(r);
@@ -626,8 +631,9 @@ static void leader_on_epoch(struct repl *repl)
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
 }
 
-/* Abandons this node's counter shard, whose latest value may be among the lost data. Any fence
- * counts, because the table that lost data is unknown if `scrub` has already cleared its fence. */
+/* Abandons this node's counter shard, whose latest value may be among the lost data. Any fence (a
+ * key range in which the store may have lost data) counts, because the table that lost data is
+ * unknown if `scrub` has already cleared its fence. */
 static void leader_on_fences(struct repl *repl)
 {
     repl->counter_leader->has_counter_id = false;

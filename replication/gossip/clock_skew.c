@@ -6,6 +6,9 @@
  * so samples with a short round trip are preferred. A sample loses that preference as it ages,
  * because clocks drift and are stepped.
  *
+ * The reference is the last accepted cluster time. The node checks its wall clock against it, and
+ * uses it instead when the two disagree (base/timestamp/trusted_time.h).
+ *
  * Invariants:
  *  1. Offsets are relative to the local monotonic clock, so they stay valid when the local wall
  *     clock is stepped.
@@ -14,10 +17,10 @@
  *     and no node is stopped when the case is undecidable (two members).
  *  3. Coordinator-only nodes receive the cluster time, not their contact's own. A contact reports
  *     no time until it has measured all live members, or a majority that agrees.
- *  4. The median becomes the reference of trusted time once a peer has confirmed it. While the
- *     local clock or the median contradicts the reference, the reference is disputed: every round
- *     queries all peers, a measurement from before the dispute counts for the reference, and the
- *     reference breaks a tie with the only live peer of a larger cluster (docs/decisions/0053). */
+ *  4. The median becomes the reference once a peer has confirmed it. While the local clock or the
+ *     median contradicts the reference, the reference is disputed: every round queries all peers, a
+ *     measurement from before the dispute counts as agreeing with the reference, and the reference
+ *     breaks a tie with the only live peer of a larger cluster (docs/decisions/0053). */
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/timestamp/trusted_time.h"
@@ -107,6 +110,8 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* Returns whether two offsets differ by more than `clock_fail_ns`, or false if that limit is
+ * disabled. */
 static bool disagree(const struct repl *repl, int64_t a_us, int64_t b_us)
 {
     const uint64_t fail_us = repl->config.clock_fail_ns / 1000;
@@ -178,6 +183,8 @@ static bool has_enough_clocks(const struct repl *repl, int64_t median_us)
     return missing == 0 || agreeing > gossip->count / 2;
 }
 
+/* Recomputes the median, starts or ends a dispute, and publishes the resulting reference (invariant
+ * 4). */
 static void update_reference(struct repl *repl)
 {
     const int64_t own = own_us(repl);

@@ -59,6 +59,8 @@ bool repli_gossip_get_head(const struct repli_gossip *gossip, struct base_reader
     return true;
 }
 
+/* Appends the identity of peers[at]: its host ID, or the number of members skipped since the
+ * previous entry. */
 static int put_reference(struct repli_gossip *gossip, struct base_buf *body,
                          struct repli_gossip_cursor *cursor, size_t at)
 {
@@ -70,6 +72,8 @@ static int put_reference(struct repli_gossip *gossip, struct base_buf *body,
                                               : base_buf_put_varint(body, gap);
 }
 
+/* Decodes a member's identity into its index *at, which is `gossip->count` for an unknown host ID.
+ * Returns false if it is malformed. */
 static bool get_reference(const struct repli_gossip *gossip, struct base_reader *in,
                           struct repli_gossip_cursor *cursor, size_t *at)
 {

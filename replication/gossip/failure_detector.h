@@ -6,8 +6,8 @@
  *
  * and convicting a member at phi is a mistake with probability 10^-phi. The mean covers the last
  * REPLI_PHI_WINDOW intervals. The first interval is an estimate of twice the gossip interval.
- * Longer intervals are excluded from the mean, so that repeated long pauses of a member do not
- * delay its conviction.
+ * Intervals longer than that estimate are excluded from the mean, so that repeated long pauses of a
+ * member do not delay its conviction.
  *
  * Unlike in Cassandra, the mean is at least one gossip interval, the period of the heartbeat. After
  * a local pause the queued heartbeats arrive in a burst, and their mean would convict the member

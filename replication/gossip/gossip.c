@@ -43,6 +43,7 @@
 #define PRESUMED_ALIVE_INTERVALS                                                                   \
     3 /* how long a peer that has not responded yet is presumed alive */
 
+/* Starts an exchange by sending a syn, unless a recent call to the peer still awaits its reply. */
 static void syn_start(struct repl *repl, struct repli_gossip_peer *peer);
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
                       const struct base_message *reply);
@@ -91,10 +92,12 @@ static void note_reply(struct repl *repl, struct repli_gossip_peer *peer, uint32
     set_liveness(repl, peer, true, "it responded");
 }
 
+/* Handles a message that certainly did not reach the peer. The first failure makes a live peer
+ * suspect, and another one at least half a gossip interval later marks it DOWN. */
 static void note_undelivered(struct repl *repl, struct repli_gossip_peer *peer)
 {
     peer->is_introduced = true;
-    /* before that, the peer may be starting too */
+    /* During the startup period the peer may be starting too, so it stays presumed alive. */
     if (repli_now(repl) >= repl->gossip->starts_until_ns)
         peer->presumed_alive_until_ns = 0;
     if (!peer->alive)
@@ -170,6 +173,7 @@ static void request_echo(struct repl *repl, struct repli_gossip_peer *peer, bool
     gossip->queue_end = &peer->queue_next;
 }
 
+/* Sends queued ECHOs while fewer than ECHOES_MAX are in flight. */
 static void echo_next(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -224,6 +228,8 @@ static bool serves_elsewhere(const struct repl_native *a, const struct repl_nati
            memcmp(a->address, b->address, sizeof a->address) != 0;
 }
 
+/* Stores a received state if it is newer than the known one, counts it as a heartbeat, and handles
+ * a shutdown or restart of the peer. */
 static void apply_state(struct repl *repl, struct repli_gossip_peer *peer,
                         const struct repli_gossip_entry *entry)
 {
@@ -328,6 +334,8 @@ static void syn_start(struct repl *repl, struct repli_gossip_peer *peer)
         call_start(repl, peer, REPL_VERB_GOSSIP, base_buf_view(&gossip->body));
 }
 
+/* Applies the states in an ack, and sends the requested ones in an ack2. If the peer has a
+ * different member list, repeats the syn with host IDs. */
 static void on_ack(struct repl *repl, struct repli_gossip_peer *peer,
                    const struct base_message *reply)
 {
@@ -517,11 +525,13 @@ static void gossip_handle(struct repl *repl, struct repl_inbound *in)
 
 /* Gossip rounds. */
 
+/* Returns true with probability `of` / `in`. */
 static bool with_probability(struct repl *repl, size_t of, size_t in)
 {
     return of > 0 && (of >= in || base_random_u64(repl->ports.random) % in < of);
 }
 
+/* Sends this round's syns: to one live peer and, at random, to a dead peer and a seed. */
 static void exchange(struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
@@ -539,6 +549,8 @@ static void exchange(struct repl *repl)
         syn_start(repl, repli_gossip_random(repl, REPLI_GOSSIP_SEED, seeds));
 }
 
+/* Marks live peers DOWN whose phi exceeds the threshold, unless this node was paused recently.
+ * Sends an ECHO to suspect peers, and to dead ones that still have a heartbeat. */
 static void convict(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -633,6 +645,7 @@ static bool is_seed(const struct repl *repl, const struct ring_member *member)
     return false;
 }
 
+/* Returns whether `peers` lists exactly the ring's members. */
 static bool fits_ring(const struct repl *repl)
 {
     const struct repli_gossip *gossip = repl->gossip;
@@ -803,6 +816,7 @@ static void gossip_close(struct repl *repl)
     repl->gossip = NULL;
 }
 
+/* Stops the rounds and announces the shutdown to at most SHUTDOWN_NOTICES_MAX live peers. */
 static void gossip_leave(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl) || repl->is_refused)

@@ -41,9 +41,11 @@ void repli_clocks_follow(struct repl *repl, uint64_t requested_ns,
                          const struct base_message *reply);
 /* Recomputes the cluster time and logs skewed clocks. Called once per gossip round. */
 void repli_clocks_evaluate_skew(struct repl *repl);
-/* Updates the reference of trusted time after the list of members has changed. */
+/* Updates the reference of trusted time (the cluster time that the local clock is checked against,
+ * see base/timestamp/trusted_time.h) after the list of members has changed. */
 void repli_clocks_on_members(struct repl *repl);
-/* Updates a reference that is unconfirmed or disputed, after a member has responded. */
+/* Recomputes that reference after a member has responded, if no peer has confirmed it yet or a
+ * clock contradicts it. */
 void repli_clocks_on_response(struct repl *repl);
 /* Returns UNAVAILABLE if the local clock is too far from the cluster time to coordinate writes. */
 BASE_MUST int repli_clocks_check_writable(const struct repl *repl, struct base_err *err);

@@ -13,25 +13,29 @@
 struct repli_gossip_state {
     uint32_t generation; /* 0 if no state has been received */
     uint32_t version;    /* the heartbeat, incremented in each round */
-    /* The version at which the details below last changed. A node that has this version has
-     * them. */
+    /* The value of `version` when the details (the fields from `epoch` on) last changed. They are
+     * not sent to a node that already knows this version or a later one. */
     uint32_t detail_version;
     bool shutdown; /* the member has announced its shutdown */
     uint64_t epoch, load_bytes;
-    uint32_t degraded; /* base/health/degraded.h; 0 until all members have the feature */
+    /* Mask of degraded states (base/health/degraded.h). It stays 0 until all members support
+     * REPL_FEATURE_DEGRADED_GOSSIP. */
+    uint32_t degraded;
     struct repl_native native;
 };
+/* What this node knows about one member. */
 struct repli_gossip_peer {
     struct base_uuid host_id;
     struct repli_gossip_state state;
-    uint64_t reported_epoch; /* latest epoch in its messages, which may be ahead of `state` */
-    struct repli_phi phi;
-    struct repli_clock clock;
-    /* The pending syn or ECHO, at most one. A reply to either proves that the peer is alive. */
+    uint64_t reported_epoch;  /* latest epoch in its messages, which may be ahead of `state` */
+    struct repli_phi phi;     /* its failure detector */
+    struct repli_clock clock; /* the measurement of its wall clock */
+    /* The pending syn (the first message of a gossip exchange) or ECHO, at most one. A reply to
+     * either proves that the peer is alive. */
     struct repli_call call;
     bool call_is_echo;
     bool self, seed;
-    bool alive;
+    bool alive; /* it is marked UP */
     /* Until this time the peer is presumed alive, because it has just joined or this node has just
      * started, and it has not had time to respond. */
     uint64_t presumed_alive_until_ns;
@@ -39,37 +43,40 @@ struct repli_gossip_peer {
     /* A message could not be delivered. An ECHO in the next round decides whether the peer is
      * down. */
     bool suspect;
-    /* Since this node started, the peer has received a response, which marks this node UP there, or
-     * has been found unreachable. */
+    /* After a start, this node waits briefly for every peer to mark it UP
+     * (repl_is_seen_by_peers()). This flag ends the wait for this peer. It is set when this node
+     * answers a syn or ECHO from the peer, which marks this node UP on receiving the answer, or
+     * when the peer proves unreachable. */
     bool is_introduced;
-    bool by_id;      /* its member list differs from the local one */
+    bool by_id;      /* its member list differs, so messages to it name members by host ID */
     bool push_state; /* send it the local state without waiting for a round */
     bool queued;     /* in the ECHO queue */
     uint8_t tries;   /* number of unanswered ECHOs */
     uint64_t syn_ns; /* when the last syn was sent */
     uint64_t suspect_ns, down_since_ns;
-    struct repli_gossip_peer *queue_next;
+    struct repli_gossip_peer *queue_next; /* link in the ECHO queue */
 };
 struct repli_gossip {
-    bool is_catching_up; /* after a start with peers, until their epoch is reached */
+    /* this node has just started, and may not have reached its peers' epoch yet */
+    bool is_catching_up;
     /* One entry per member of the ring, including this node, sorted by host ID. */
     struct repli_gossip_peer **peers;
     size_t count;
     /* Hash of their host IDs. Nodes with the same hash refer to members by index. */
     uint64_t list_hash;
-    struct repli_gossip_state own;
-    uint64_t beat_ns; /* time of the last heartbeat */
-    struct repli_timer round;
-    uint64_t round_ns;       /* time of the last round; 0 if none */
-    uint64_t spare_until_ns; /* after a local pause, no peer is convicted before this */
+    struct repli_gossip_state own; /* the state that this node publishes */
+    uint64_t beat_ns;              /* time of the last heartbeat */
+    struct repli_timer round;      /* starts the next gossip round */
+    uint64_t round_ns;             /* time of the last round; 0 if none */
+    uint64_t spare_until_ns;       /* after a local pause, no peer is convicted before this */
     uint64_t started_ns;
     uint64_t starts_until_ns; /* end of the startup period in which peers are presumed alive */
     /* Remaining fast rounds, which contact the members that have not been heard from. */
     unsigned fast_rounds_left;
-    size_t echo_count; /* ECHOs in flight */
-    struct repli_gossip_peer *queue, **queue_end;
-    const struct repli_gossip_peer *ack_sender; /* peer whose ack is being read; needs no ECHO */
-    struct base_buf body;
+    size_t echo_count;                            /* ECHOs in flight */
+    struct repli_gossip_peer *queue, **queue_end; /* peers that wait for an ECHO to be sent */
+    const struct repli_gossip_peer *ack_sender;   /* peer whose ack is being read; needs no ECHO */
+    struct base_buf body;                         /* scratch buffer for outgoing messages */
     uint64_t common_epoch; /* an epoch that all peers are known to have reached */
     /* The membership has changed, but `peers` could not be rebuilt for lack of memory. */
     bool stale;
@@ -89,6 +96,8 @@ enum repli_gossip_flag {
     REPLI_GOSSIP_DEGRADED = 0x10, /* with DETAIL: the mask of degraded states follows */
     REPLI_GOSSIP_WANTED = 0x04,   /* requests any state newer than the given version */
 };
+/* A decoded entry of a message: a member's state or, if `wanted` is set, a request for a state
+ * newer than `state`. `has_detail` is set if the state includes its details. */
 struct repli_gossip_entry {
     struct repli_gossip_peer *peer; /* NULL for an unknown member */
     struct repli_gossip_state state;
@@ -98,7 +107,9 @@ struct repli_gossip_entry {
 struct repli_gossip_cursor {
     enum repli_gossip_form form;
     bool same_list; /* decoding: the sender has the same member list */
-    size_t next;    /* index from which the next gap is counted */
+    /* An index is encoded as its distance from this one, which is the previous entry's index plus
+     * 1. */
+    size_t next;
 };
 /* Appends the header (the format and the hash of the member list) and initializes `cursor`. */
 BASE_MUST int repli_gossip_put_head(struct repli_gossip *gossip, struct base_buf *body,

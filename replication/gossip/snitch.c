@@ -106,6 +106,7 @@ static void snitch_close(struct repl *repl)
     repl->snitch = NULL;
 }
 
+/* Returns whether the entries match the ring's members and their classes. */
 static bool fits_ring(const struct repl *repl)
 {
     const struct repli_snitch *snitch = repl->snitch;
@@ -144,6 +145,8 @@ static struct entry *entry_of(const struct repl *repl, struct base_uuid host_id)
 
 /* Latency samples. */
 
+/* Adds a sample to the histogram. Halves all counts first if it is full or RECENT_NS have passed,
+ * so that old samples fade. */
 static void remember_recent(struct repl *repl, struct repli_snitch *snitch, uint64_t latency_ns)
 {
     struct repl_histogram *h = &snitch->recent;
@@ -205,6 +208,8 @@ uint64_t repli_snitch_percentile_ns(const struct repl *repl, double fraction)
 
 /* Sorting. */
 
+/* Returns the member's score; lower is better. Once per RETRY_NS without a sample, the score is
+ * capped at the default of its class, so that the member is tried again. */
 static uint64_t score_ns(const struct repl *repl, struct entry *entry)
 {
     uint64_t usual_ns = entry->class == 3 ? ELSEWHERE_NS : FLOOR_NS;

@@ -90,6 +90,7 @@ bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mu
 
 /* Reading the rows. */
 
+/* The rows of the partition as stored, and their live parts. */
 struct rows {
     struct repli_evaluation *evaluation;
     struct base_condition_rows stored, live; /* `stored` excludes the static row */
@@ -124,6 +125,8 @@ static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row
     return rc;
 }
 
+/* Reads the first partition of `source` into `r`, and records the timestamps of its partition and
+ * range deletions in `newest_us`. */
 static int collect_rows(struct rows *r, struct base_source *source,
                         struct base_partition *partition, struct base_err *err)
 {

@@ -15,10 +15,10 @@ struct repli_evaluation {
     struct base_slice conditions, mutation; /* already validated */
     const struct base_table *table;
     int64_t now_s;
-    bool holds;
+    bool holds;        /* the conditions are true */
     bool is_stored;    /* the conditions are false, but the mutation itself is already stored */
     int64_t newest_us; /* greatest timestamp in the data read, or BASE_TS_NONE */
-    struct base_buf current;
+    struct base_buf current; /* the values that the conditions saw (base/row/condition.h) */
     struct base_arena arena;
 };
 /* Evaluates the conditions and sets `holds`, `is_stored`, `newest_us` and `current`. `source` must
@@ -28,7 +28,8 @@ BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct bas
                                  struct base_err *err);
 
 /* Returns true if `m` extends a list, or may overwrite data at or after its own timestamps, given
- * that the newest timestamp in its rows is `newest_us`. Sets *since_us for the summary. */
+ * that the newest timestamp in its rows is `newest_us`. Its timestamps may then have to be raised.
+ * Sets *since_us to its oldest timestamp, for base_overwrite_summarize(). */
 bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
                             int64_t newest_us, int64_t *since_us);
 

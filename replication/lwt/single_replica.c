@@ -56,14 +56,14 @@ struct condition {
     uint64_t deadline_ns, epoch; /* epoch: on arrival; Paxos may have taken over since */
     struct repli_wait wait;      /* waits for earlier Paxos decisions */
     /* is_read_only: the mutation is empty, so the request only evaluates its conditions */
-    bool durable, is_read_only;
+    bool durable, is_read_only; /* `durable`: the keyspace's durable_writes */
     struct base_schema *schema; /* keeps the table definition alive */
     struct base_read cmd;
     struct repli_evaluation evaluation;
     struct base_mutation decoded; /* the mutation as it arrived */
     int64_t since_us;             /* its oldest timestamp */
     struct base_arena arena;      /* cmd's slices, and the raised mutation */
-    size_t admitted;
+    size_t admitted;              /* bytes charged to admission control */
 };
 struct queue {
     struct condition *head, **end;
@@ -75,11 +75,11 @@ struct client {
     struct repl_write *write; /* NULL once the write has been answered */
     struct client *next, **prev;
     struct repli_call call;
-    struct repli_timer timer;
+    struct repli_timer timer; /* the deadline at a local replica, or the delay before a retry */
     struct base_uuid replica; /* host id of the partition's only replica */
     uint64_t started_ns, deadline_ns;
-    bool local; /* a local `struct condition` points to this client */
-    size_t admitted;
+    bool local;      /* a local `struct condition` points to this client */
+    size_t admitted; /* bytes charged to admission control */
     size_t conditions_len;
     /* Copy of the conditions and the mutation. A local replica may use them after the caller has
      * freed its own. */
@@ -95,7 +95,7 @@ struct past_result {         /* the result of an applied or rejected request */
 struct repli_lwt {
     struct past_result results[RESULTS_MAX]; /* recent results, hashed by sender and message id */
     struct queue queues[QUEUES];
-    size_t count;
+    size_t count; /* requests in all queues */
     struct client *clients;
 };
 
@@ -106,6 +106,8 @@ struct verdict {
     bool applied, maybe_written;
     struct base_slice current, text;
 };
+/* Handles the replica's result at the coordinator. Schedules a retry after STALE if nothing was
+ * written. Otherwise answers the client, unless it has timed out already, and frees `client`. */
 static void client_ended(struct repl *repl, struct client *client, const struct verdict *verdict);
 
 /* The replica side. */
@@ -193,6 +195,8 @@ static void reply(struct repl *repl, struct condition *c, bool applied)
     base_buf_fini(&body);
 }
 
+/* Removes the request from the head of its queue, reports its result to the local client or the
+ * peer, and frees it. A peer's request that has expired gets no reply. */
 static void condition_end(struct repl *repl, struct condition *c, int rc, bool applied,
                           bool maybe_written)
 {
@@ -554,6 +558,7 @@ static int client_code(int rc, bool maybe_written)
     }
 }
 
+/* Routes the write to Paxos or to its only replica, which may be this node, or fails it. */
 static void begin_client(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
 
 /* Restarts the request in the current epoch after an ownership change. Nothing has been written. */

@@ -154,6 +154,8 @@ static struct repli_acceptor_request *dequeue(struct repli_acceptor *a)
     return request;
 }
 
+/* Removes the first queued request and responds with success. A promise includes the accepted
+ * value. */
 static void grant_first(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
@@ -212,7 +214,8 @@ static bool is_granted(const struct repli_acceptor *a, const struct repli_accept
 }
 
 /* Rejects a value that cannot be applied, so that it is never chosen. Also rejects an ordinary
- * entry while this node is in doubt about a quorum recovery. */
+ * entry while this node has accepted a quorum recovery that may have been chosen
+ * (quorum_recovery.c). */
 static int check_value(struct repl *repl, const struct repli_acceptor_request *request,
                        const char **text)
 {
@@ -260,6 +263,8 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
     return rc == BASE_OK ? record_encode(to, &a->bytes) : rc;
 }
 
+/* Handles the end of the record's write. On success the new record takes effect, and the first
+ * request is granted unless its entry has been decided meanwhile. */
 static void put_ended(struct repl *repl)
 {
     struct repli_acceptor *a = acceptor_of(repl);
@@ -338,7 +343,8 @@ void repli_acceptor_process_queue(struct repl *repl)
     a->stepping = true;
     while (a->first && !a->putting && !repl->metadata->learner.current && process_first(repl))
         ;
-    /* invariant 4 would block indefinitely */
+    /* The learner cannot persist its entry, so invariant 4 would block these requests
+     * indefinitely. */
     while (a->first && !a->putting && repli_learner_failure(repl))
         refuse(repl, dequeue(a), BASE_E_STOPPED, repli_learner_failure(repl));
     a->stepping = false;

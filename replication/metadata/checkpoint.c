@@ -18,6 +18,7 @@
 
 /* Serving. */
 
+/* Frees the cached checkpoint. */
 static void expiry(struct repli_checkpoint *checkpoint)
 {
     base_buf_fini(&checkpoint->bytes);

@@ -34,6 +34,7 @@
 #define ATTEMPTS_MAX 16u /* consecutive failures before a ready node stops retrying */
 #define ENTRIES_MAX 64u  /* when further behind, fetch a checkpoint instead */
 
+/* A client's schema change that has been sent to a contact, which proposes it. */
 struct forwarded_change {
     struct repl *repl;
     struct repl_change *change;
@@ -41,7 +42,7 @@ struct forwarded_change {
     struct repli_timer timer; /* armed while a known outcome waits for its epoch */
     struct base_buf entry;
     uint64_t deadline_ns;
-    unsigned tries;
+    unsigned tries; /* META_PROPOSE requests sent */
     struct forwarded_change *next;
 };
 struct repli_coordinator_only {
@@ -51,11 +52,11 @@ struct repli_coordinator_only {
     struct repli_call fetch_call, liveness_call;
     struct repli_timer timer; /* backoff after a failure */
     struct repli_timer poll;  /* polls liveness while a member is down */
-    unsigned attempts;
-    uint64_t wanted; /* the epoch to catch up to */
+    unsigned attempts;        /* consecutive failed requests */
+    uint64_t wanted;          /* the epoch to catch up to */
     bool snapshot_wanted, liveness_wanted, ready, has_liveness;
-    struct repli_incoming incoming; /* the partially received checkpoint */
-    uint64_t liveness_ns;
+    struct repli_incoming incoming;     /* the partially received checkpoint */
+    uint64_t liveness_ns;               /* when the latest report arrived */
     uint64_t lease_epoch, lease_end_ns; /* from the latest report */
     /* A sweep queries the contacts in turn, without backoff, until one returns a liveness
      * report. */
@@ -66,9 +67,10 @@ struct repli_coordinator_only {
     bool alive[RING_MEMBERS_MAX]; /* indexed like the ring's members */
     struct forwarded_change *changes;
     uint8_t dc[RING_NAME_LEN_MAX], rack[RING_NAME_LEN_MAX]; /* taken from the first contact */
-    char text[600];
+    char text[600];                                         /* status text for repl_stage_text() */
 };
 
+/* Sends the next request at once or, after failures, with exponential backoff. */
 static void schedule_request(struct repl *repl);
 
 /* Contacts. */
@@ -119,6 +121,7 @@ static void set_status_text(struct repl *repl, const char *what)
 
 /* Pending changes. */
 
+/* Frees the forwarded change and calls the client's `done`. The outcome must already be set. */
 static void change_end(struct forwarded_change *gc)
 {
     struct repl *repl = gc->repl;
@@ -274,6 +277,8 @@ static bool take_piece(struct repl *repl, struct base_reader *in, bool *more)
     return good;
 }
 
+/* Applies and publishes the entries of a META_FETCH response. Returns false if one is malformed,
+ * out of sequence or cannot be applied. */
 static bool take_entries(struct repl *repl, struct base_reader *in)
 {
     while (base_reader_left(in)) {
@@ -358,8 +363,9 @@ static void poll_fired(struct repl *repl, struct repli_timer *timer)
     schedule_request(repl);
 }
 
-/* The contact counts the lease from a time after `sent_ns`. If the round trip took more than half
- * of the lease, the lease is extended, or else a distant client would do nothing but renew it. */
+/* Records the schema lease that a liveness report grants. The contact counts the lease from a time
+ * after `sent_ns`. If the round trip took more than half of the lease, the lease is extended, or
+ * else a distant client would do nothing but renew it. */
 static void take_lease(struct repl *repl, uint64_t sent_ns, uint64_t epoch)
 {
     const uint64_t lease_ns = repl->config.schema_lease_ns, trip_ns = repli_now(repl) - sent_ns;

@@ -1,5 +1,6 @@
 /* Cluster discovery. A node that is in no cluster queries its seeds, and forms a new cluster if
- * none exists.
+ * none exists. Nodes describe their cluster and address to each other in a seed card (struct
+ * repli_seed_card). To follow a cluster is to commit to it and fetch its metadata log.
  *
  * Invariants:
  *  1. A node forms a cluster only if it is first in its own seed list and every other seed has
@@ -16,7 +17,7 @@
  *     a member of a cluster of its name has contacted it. Each of these shows that a cluster
  *     exists.
  *  6. A node without other seeds forms a cluster at once, possibly before such a contact. It then
- *     reports `second_cluster`. */
+ *     reports the degraded state `second_cluster`. */
 #include "base/clock.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
@@ -32,7 +33,8 @@
 #define SILENCE_NS UINT64_C(5000000000)
 #define CONTACT_NS UINT64_C(30000000000) /* a replacement without seeds waits this long */
 #define YIELD_NS UINT64_C(10000000000)
-#define RIVAL_NS UINT64_C(30000000000) /* a rival that is not seen again expires */
+/* how long a sighting of another cluster of this name counts */
+#define RIVAL_NS UINT64_C(30000000000)
 #define RECENT_NS UINT64_C(3000000000)
 #define INTERVAL_MIN_NS UINT64_C(50000000)
 #define INTERVAL_MAX_NS UINT64_C(1000000000)

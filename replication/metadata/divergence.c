@@ -27,6 +27,7 @@
 
 #define REJECTION_DETAIL BASE_SLICE_LIT("diverged")
 
+/* A member whose log differs from this node's, and when that was last observed. */
 struct conflict {
     struct base_uuid host_id;
     uint64_t seen_ns;
@@ -60,7 +61,8 @@ const char *repli_divergence_get_objection(const struct repl *repl)
 
 /* Deciding which side keeps serving. */
 
-/* A member becomes alive only through a reply that has passed repli_divergence_check. */
+/* Returns whether the member's log is known to match this node's. A member becomes alive only
+ * through a reply that has passed repli_divergence_check(). */
 static bool agrees(const struct repl *repl, struct base_uuid host_id)
 {
     struct repl_peer_info info = {0};
@@ -77,6 +79,8 @@ static bool is_voter_majority(const struct repl *repl,
     return count > ring_voter_count(repl->ring) / 2;
 }
 
+/* Sets `confirmed` once a majority of the voters agrees with this node, which may then serve
+ * again. */
 static void update_confirmation(struct repl *repl)
 {
     struct repli_divergence *d = repl->divergence;
@@ -89,6 +93,7 @@ static void update_confirmation(struct repl *repl)
     d->objection[0] = 0;
 }
 
+/* Stops this node from serving, because its log is in the minority (invariant 2). */
 static void give_up(struct repl *repl)
 {
     struct repli_divergence *d = repl->divergence;
@@ -113,6 +118,7 @@ static void give_up(struct repl *repl)
     repli_metadata_stop(repl, BASE_LOG_INFO, "the log has diverged");
 }
 
+/* Suspends service until a majority of the voters has shown which log is right (invariant 3). */
 static void await_majority(struct repl *repl, struct base_slice peer)
 {
     struct repli_divergence *d = repl->divergence;
@@ -170,8 +176,10 @@ void repli_divergence_reject(struct repl *repl, struct repl_inbound *in)
                         "the metadata logs of the two nodes have diverged");
 }
 
-/* Two quorum recoveries of one group begin at unrelated epochs (ring_group_next). A single log
- * passes from one branch number to the next by growing. */
+/* Returns whether epochs `a` and `b` result from two different quorum recoveries of the same
+ * cluster state. Each recovery starts a new group, whose number is in the high bits of the epoch,
+ * at a random branch number (ring_group_next()). A single log can reach the next branch number only
+ * by growing into it, so its epochs are close together. */
 static bool are_rival_groups(uint64_t a, uint64_t b)
 {
     uint64_t distance = a > b ? a - b : b - a;

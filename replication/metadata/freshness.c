@@ -91,7 +91,8 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
                           (unsigned long long)repl_epoch(repl), (unsigned long long)cluster_epoch);
 }
 
-/* A member's lease on its schema. */
+/* A member's lease on its schema: for MEMBER_LEASE_NS after it has asked other members for their
+ * epochs, it may rely on its schema without asking again. */
 
 static bool is_probing(const struct repli_freshness *f)
 {

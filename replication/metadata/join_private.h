@@ -23,7 +23,7 @@ enum repli_join_phase {
     REPLI_JOIN_MEMBER,
     REPLI_JOIN_LEAVING, /* streaming rows out to other members */
     REPLI_JOIN_LEFT,
-    REPLI_JOIN_REFUSED,
+    REPLI_JOIN_REFUSED, /* this node must not serve; final */
 };
 
 /* A node's description of itself: the body of a META_SEED request or response. */
@@ -46,6 +46,8 @@ struct base_slice repli_seed_address(const struct repl *repl, size_t index);
 BASE_MUST int repli_seed_query(struct repl *repl, struct repli_call *call,
                                struct base_slice address, uint64_t timeout_ns);
 
+/* What is known about a seed: it has not responded (SILENT), is in no cluster (EMPTY), is this node
+ * (SELF), or rejects this node's credentials (REJECTS). */
 enum repli_seed_state { REPLI_SEED_SILENT, REPLI_SEED_EMPTY, REPLI_SEED_SELF, REPLI_SEED_REJECTS };
 struct repli_seed {
     struct repli_call call;
@@ -59,7 +61,7 @@ struct repli_form {
     size_t count;             /* number of configured seeds */
     struct repli_timer timer; /* starts the next round of META_SEED requests */
     uint64_t began_ns;
-    unsigned rounds;
+    unsigned rounds; /* rounds of requests so far, for the backoff */
     /* Set when another first seed has a smaller host ID, so that it forms the cluster instead. */
     uint64_t yield_until_ns;                        /* UINT64_MAX while that node intends to form */
     char founder_address[RING_ADDRESS_LEN_MAX + 1]; /* address of that node, or empty */
@@ -67,26 +69,26 @@ struct repli_form {
      * seen). */
     char rival_address[RING_ADDRESS_LEN_MAX + 1];
     uint64_t rival_until_ns;
-    struct base_uuid cluster_id; /* the cluster that was found, or zero */
-    struct repli_peer peer;      /* the node through which it was found */
-    uint8_t peer_address[RING_ADDRESS_LEN_MAX + 1];
+    struct base_uuid cluster_id;                    /* the cluster that was found, or zero */
+    struct repli_peer peer;                         /* the node through which it was found */
+    uint8_t peer_address[RING_ADDRESS_LEN_MAX + 1]; /* storage for the address in `peer` */
     uint64_t peer_epoch;
-    bool following; /* a FOLLOW request is being made durable */
+    bool following; /* the ID of that cluster is being made durable */
 };
 /* The state of this node's membership state machine. */
 struct repli_join {
-    struct repli_call seed_poll_call;
-    size_t unconfirmed_attempts; /* consecutive steps that waited for the reachability check */
+    struct repli_call seed_poll_call; /* polls a seed for its epoch during the reachability check */
+    size_t unconfirmed_attempts;      /* consecutive steps that waited for the reachability check */
     enum repli_join_phase phase;
-    char text[600];
+    char text[600]; /* status text for repl_stage_text() */
     struct repli_form form;
     struct repli_timer timer;       /* runs the next step */
     struct repli_topology topology; /* the topology change that this node is proposing */
     bool is_for_other_member; /* that change concerns another member, such as a dead joining node */
-    int64_t *tokens;
-    unsigned joins;        /* number of join attempts started */
-    bool loss_logged;      /* the data loss warning for the replaced member has been logged */
-    bool is_bootstrapping; /* in COPYING: this node has never been a full member */
+    int64_t *tokens;          /* buffer for the `num_tokens` tokens to propose */
+    unsigned joins;           /* number of join attempts started */
+    bool loss_logged;         /* the data loss warning for the replaced member has been logged */
+    bool is_bootstrapping;    /* in COPYING: this node has never been a full member */
     /* When this node began to wait for the member that it replaces to be marked down, or 0. */
     uint64_t replace_since_ns;
     struct repli_call check_call;      /* probes the previous address */
@@ -98,14 +100,14 @@ struct repli_join {
     /* the recorded address at which no other process has this node's host ID, or empty */
     char checked_address[RING_ADDRESS_LEN_MAX + 1];
     char checking_address[RING_ADDRESS_LEN_MAX + 1]; /* destination of `check_call` */
-    unsigned checks;
+    unsigned checks;                                 /* failed attempts of `check_call` */
     /* One per seed. A cluster's only member uses them to detect that its directory is a copy. */
     struct repli_call *seed_calls;
     bool seeds_queried;
     /* State of membership_monitor.c. */
     struct repli_timer watch;
     struct base_uuid watched; /* the first dead joining node, or zero */
-    uint64_t dead_since_ns;
+    uint64_t dead_since_ns;   /* when that node was first seen dead */
 };
 /* Cluster discovery (discovery.c). */
 BASE_MUST int repli_form_open(struct repl *repl);

@@ -236,8 +236,9 @@ static void refused(struct repl *repl, int rc, const char *why)
     learned_free(bad);
 }
 
-/* Returns true if `ring` results from a quorum recovery that excluded this member. The local state
- * must then stay unchanged, because it may hold data that no other node has. */
+/* Returns true if `ring` results from a quorum recovery that excluded this member. (Each recovery
+ * starts a new group of epochs; see ring_group().) The local state must then stay unchanged,
+ * because it may hold data that no other node has. */
 static bool is_shut_out(const struct repl *repl, const struct ring_state *ring)
 {
     return ring_group(ring->epoch) != ring_group(repl_epoch(repl)) && repli_self(repl) >= 0 &&
@@ -366,6 +367,8 @@ static bool begin_install(struct repl *repl)
     return true;
 }
 
+/* Prepares the write of the received checkpoint or else of the next entry. Returns false if there
+ * is nothing to write now. */
 static bool begin_next(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
@@ -560,6 +563,7 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
     apply_pending(repl);
 }
 
+/* Sends META_FETCH for the missing entries, or for the next piece of a checkpoint. */
 static void wait_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
@@ -641,6 +645,7 @@ void repli_learner_follow(struct repl *repl, struct repli_peer source, uint64_t 
 
 /* Serving META_FETCH. */
 
+/* A peer's META_FETCH whose entries are being read from the log. */
 struct repli_serve {
     struct repl *repl;
     struct repl_inbound *in;

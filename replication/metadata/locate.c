@@ -107,6 +107,8 @@ static int put_body(const struct repl *repl, struct base_buf *body)
     return rc;
 }
 
+/* Records that `member` is now at `address`, subject to invariants 1 and 2, and contacts it
+ * there. */
 static void learn_route(struct repl *repl, const struct ring_member *member, uint32_t generation,
                         struct base_slice address, bool is_second_hand)
 {
@@ -185,6 +187,7 @@ static void peer_responded(struct repl *repl, struct repli_call *call, int rc,
         (void)take_body(repl, reply);
 }
 
+/* Sends LOCATE to the peer, unless all calls are in use or the address is this node's own. */
 static void exchange(struct repl *repl, struct repli_peer peer, const struct base_buf *body)
 {
     struct repli_call *call = repl->locator->calls, *end = call + CALLS_MAX;

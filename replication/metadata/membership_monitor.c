@@ -1,4 +1,5 @@
-/* Automatic membership maintenance, which any NORMAL member performs:
+/* Automatic membership maintenance, which any NORMAL member performs. The voters are the members
+ * that decide the entries of the metadata log.
  *
  * - It removes a dead joining node, so that the node does not block its token ranges. The node may
  *   come back and join again.

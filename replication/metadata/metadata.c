@@ -201,6 +201,7 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
     return rc;
 }
 
+/* Checks that this node may propose `change` now, and encodes it into `entry`. */
 static int prepare_entry(struct repl *repl, const struct base_change *change,
                          struct base_buf *entry, struct base_err *err)
 {
@@ -327,6 +328,7 @@ void repl_change_start(struct repl *repl, struct repl_change *change)
 
 /* META_PROPOSE: changes forwarded by coordinator-only nodes. */
 
+/* A forwarded change that this node is proposing. `in` gets the reply. */
 struct repli_propose_serve {
     struct repl *repl;
     struct repl_inbound *in;
@@ -483,7 +485,8 @@ static void metadata_handle(struct repl *repl, struct repl_inbound *in)
 /* Lifecycle. */
 
 /* Compares the local epoch with those in gossip, in case the messages that carried a higher one
- * were lost. Also resumes a quorum recovery that this node is in doubt about. */
+ * were lost. Also resumes a quorum recovery that this node has accepted and whose outcome it does
+ * not know. */
 static void slow_fired(struct repl *repl, struct repli_timer *timer)
 {
     repli_timer_arm_after(repl, timer, SLOW_NS);

@@ -68,7 +68,8 @@ void repli_divergence_reject(struct repl *repl, struct repl_inbound *in);
 bool repli_divergence_is_rejection(const struct base_message *reply);
 /* Returns true if a conflict with this member has been recorded recently. */
 bool repli_divergence_involves(const struct repl *repl, struct base_uuid host_id);
-/* Returns why this node must not serve because of a conflict, or NULL. The text is borrowed. */
+/* Returns why this node must not serve because its log has diverged, or NULL. The text is
+ * borrowed. */
 const char *repli_divergence_get_objection(const struct repl *repl);
 
 /* Records that the cluster has reached `epoch`, and fetches the missing entries from a contact. */
@@ -77,10 +78,11 @@ void repli_coordinator_only_behind(struct repl *repl, uint64_t epoch);
  * requests one if necessary. Returns false once it has arrived or every contact has failed, and
  * always on a member. */
 bool repli_coordinator_only_await_liveness(struct repl *repl, uint64_t since_ns);
-/* Implements repl_check_schema on a member, and returns its `pending`. */
+/* Implements repl_check_schema() on a member. Returns true while the caller must wait and call
+ * again. */
 bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool force,
                                   uint64_t *recheck_ns);
-/* Implements repl_check_schema on a coordinator-only node, and returns its `pending`. */
+/* Does the same on a coordinator-only node. */
 bool repli_coordinator_only_await_schema(struct repl *repl, uint64_t since_ns, bool force,
                                          uint64_t *recheck_ns);
 /* Sets *is_outdated if the last liveness report is too old to rely on. Returns UNAVAILABLE if it is

@@ -44,8 +44,8 @@ BASE_MUST bool repli_ballot_get(struct base_reader *in, struct repli_ballot *bal
 enum repli_acceptor_kind {
     REPLI_ACCEPTOR_PREPARE,
     REPLI_ACCEPTOR_ACCEPT,
-    REPLI_ACCEPTOR_FOLLOW,
-    REPLI_ACCEPTOR_END, /* this node has left the cluster: permanently refuse all votes */
+    REPLI_ACCEPTOR_FOLLOW, /* records the ID of the cluster that this node will join */
+    REPLI_ACCEPTOR_END,    /* this node has left the cluster: permanently refuse all votes */
 };
 #define REPLI_ROUND_NEVER UINT64_MAX
 struct repli_acceptor_response {
@@ -84,11 +84,11 @@ struct repli_acceptor {
     struct repli_acceptor_record now;
     struct repli_acceptor_record written; /* the record that the pending PUT writes */
     struct base_buf bytes;                /* the encoding of `written` */
-    struct repl_meta_op put;
+    struct repl_meta_op put;              /* the durable write of the record */
     bool putting, stepping;
     /* The queue of requests. A pending `put` belongs to the first. */
     struct repli_acceptor_request *first, **last;
-    size_t waiting;
+    size_t waiting; /* number of queued requests */
 };
 /* Restores the acceptor from its stored `record`, which may be empty. Returns CORRUPT if the record
  * is malformed or refers to an entry beyond the next one. */
@@ -112,6 +112,7 @@ struct base_uuid repli_acceptor_get_followed_cluster(const struct repl *repl);
 
 /* Applying entries (apply.c). */
 
+/* The result of applying one entry: the decoded change and the new snapshots. */
 struct repli_applied {
     struct base_arena arena; /* holds the memory of `change` */
     struct base_change change;
@@ -152,6 +153,8 @@ struct repli_incoming {
     uint64_t epoch, digest, total;
     struct base_buf bytes; /* grows only by the bytes actually received */
 };
+/* The result of receiving a piece: it is invalid, more are needed, or the checkpoint is
+ * complete. */
 enum repli_piece { REPLI_PIECE_BAD, REPLI_PIECE_MORE, REPLI_PIECE_WHOLE };
 void repli_incoming_init(struct repli_incoming *incoming);
 void repli_incoming_reset(struct repli_incoming *incoming); /* frees the received bytes */
@@ -166,6 +169,7 @@ BASE_MUST int repli_incoming_decode(const struct repli_incoming *incoming,
 
 /* The learner (learner.c). */
 
+/* A chosen entry that has not been applied yet. */
 struct repli_learned {
     uint64_t epoch;
     uint32_t parent; /* as in repli_metadata_learn */
@@ -178,21 +182,21 @@ struct repli_learner {
     size_t queue_count, queue_bytes;
     /* The entry that is being made durable. An empty one stands for a checkpoint installation. */
     struct repli_learned *current;
-    struct repli_applied applied;
-    struct repl_meta_op append;
-    bool is_appending; /* `append` is pending at the port */
-    bool pumping;
-    struct repli_timer retry; /* after a failed `append`, or when memory ran out */
-    unsigned failures;        /* failed attempts of `append` for the current entry */
-    char failure[256];        /* message of the last failure */
-    uint64_t refused;         /* the last entry that failed to apply */
-    unsigned refusals;        /* consecutive failures of that entry */
+    struct repli_applied applied; /* the result of applying `current` */
+    struct repl_meta_op append;   /* the durable write of `current` */
+    bool is_appending;            /* `append` is pending at the port */
+    bool pumping;                 /* guards apply_pending() against recursion */
+    struct repli_timer retry;     /* after a failed `append`, or when memory ran out */
+    unsigned failures;            /* failed attempts of `append` for the current entry */
+    char failure[256];            /* message of the last failure */
+    uint64_t refused;             /* the last entry that failed to apply */
+    unsigned refusals;            /* consecutive failures of that entry */
     /* Fetching missing entries. */
     uint64_t target; /* an epoch that another node is known to have reached */
     struct repli_call call;
-    uint32_t call_parent; /* hash of the entry that precedes those requested by `call` */
-    struct repli_timer wait;
-    unsigned attempts;
+    uint32_t call_parent;    /* hash of the entry that precedes those requested by `call` */
+    struct repli_timer wait; /* backoff before the next fetch */
+    unsigned attempts;       /* consecutive fetches without progress */
     /* The peer that was queried last or that reported `target`. Its address is in
      * `source_address`. */
     struct repli_peer source;
@@ -215,8 +219,9 @@ void repli_learner_close(struct repl *repl);
 const char *repli_learner_failure(const struct repl *repl);
 /* Fetches entries up to `epoch` from `source`, which need not be a known member. */
 void repli_learner_follow(struct repl *repl, struct repli_peer source, uint64_t epoch);
-/* The first byte of a META_FETCH response. CUT means that the entry following `after` has been
- * truncated. In a request's flags, bit 0 (REPLI_FETCH_PIECE) requests a piece of a checkpoint. */
+/* The first byte of a META_FETCH response. REPLI_FETCH_CUT means that the entry following `after`
+ * has been truncated. In a request's flags, bit 0 (REPLI_FETCH_PIECE) requests a piece of a
+ * checkpoint. */
 enum { REPLI_FETCH_ENTRIES = 0, REPLI_FETCH_PIECE = 1, REPLI_FETCH_CUT = 2 };
 /* Handles META_FETCH. */
 void repli_fetch_handle(struct repl *repl, struct repl_inbound *in);
@@ -237,6 +242,7 @@ struct repli_proposal { /* one client change; stored in its repl_change's `state
     bool accept_sent; /* once set, the change may take effect without this node */
     struct repli_proposal *next;
 };
+/* The phase of the proposer's current round. WAIT is the backoff after a failed one. */
 enum repli_metadata_round {
     REPLI_ROUND_NONE,
     REPLI_ROUND_PREPARE,
@@ -244,6 +250,7 @@ enum repli_metadata_round {
     REPLI_ROUND_WAIT,
     REPLI_ROUND_CHOSEN
 };
+/* A voter's response in the current phase. SILENT means that the request failed without a vote. */
 enum repli_voter_state { REPLI_VOTER_PENDING, REPLI_VOTER_YES, REPLI_VOTER_NO, REPLI_VOTER_SILENT };
 struct repli_voter {
     struct repli_call call;
@@ -331,8 +338,10 @@ struct repli_quorum_recovery;
  * quorum recovery, and returns their number. Returns 0 for an ordinary proposal. */
 size_t repli_quorum_recovery_acceptors(const struct repl *repl, const struct repl_change *change,
                                        struct base_uuid acceptors[RING_VOTERS_MAX]);
-/* Returns whether this node has accepted a RECOVER for the next entry that may have been chosen. It
- * must then neither accept nor apply anything of the old group (quorum_recovery.c, invariant 4). */
+/* Returns whether this node is in doubt: it has accepted a quorum recovery (RING_CHANGE_RECOVER)
+ * for the next entry, and that may have been chosen. It must then neither accept nor apply anything
+ * of the old group, that is, of the membership before the recovery (quorum_recovery.c, invariant
+ * 4). */
 bool repli_quorum_recovery_in_doubt(const struct repl *repl);
 /* Reports the `value` that phase 1 among repli_quorum_recovery_acceptors() has selected. Returns
  * whether that quorum may choose it. If not, the next round uses the ordinary voters. */

@@ -167,6 +167,7 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
 
 /* Phases. */
 
+/* Advances the round if it has a quorum, and retries it if a quorum has become impossible. */
 static void count_votes(struct repl *repl);
 
 void repli_proposer_announce(struct repl *repl, uint64_t epoch, struct base_slice entry)
@@ -382,6 +383,8 @@ static void count_votes(struct repl *repl)
 
 /* Rounds. */
 
+/* Selects the acceptors of the round: the survivors in a quorum recovery, and otherwise the ring's
+ * voters. */
 static void choose_voters(struct repl *repl)
 {
     struct repli_proposer *p = proposer_of(repl);

@@ -37,12 +37,12 @@ struct probe {
     struct repli_call call;
     struct repli_quorum_recovery *quorum_recovery;
     struct base_uuid host_id;
-    unsigned times;
+    unsigned times; /* ECHOs sent */
     bool is_alive;
 };
 struct repli_quorum_recovery {
     struct repl *repl;
-    struct repl_quorum_recovery *client;
+    struct repl_quorum_recovery *client; /* the operator's request */
     struct repli_topology topology;
     struct repli_timer timer;
     struct probe *probes; /* one for each member except this node */
@@ -105,6 +105,8 @@ static bool contains(const struct base_uuid *hosts, size_t count, struct base_uu
     return false;
 }
 
+/* Stores the voters that are not `lost` in `acceptors` or, if there are none, the first surviving
+ * members. Returns their number. */
 static size_t list_acceptors(const struct repl *repl, const struct base_uuid *lost,
                              size_t lost_count, struct base_uuid acceptors[RING_VOTERS_MAX])
 {
@@ -160,6 +162,7 @@ bool repli_quorum_recovery_in_doubt(const struct repl *repl)
     return list_doubt_acceptors(repl, acceptors) > 0;
 }
 
+/* Returns whether `change` is the proposal of the recovery that was requested on this node. */
 static bool is_operators_change(const struct repl *repl, const struct repl_change *change)
 {
     return repl->metadata->quorum_recovery &&

@@ -27,6 +27,7 @@
 #define REPORT_NS UINT64_C(30000000000) /* between log lines */
 
 enum caller_state { CALLER_SILENT, CALLER_CONNECTED, CALLER_FAILED };
+/* A member that has been asked to connect to this node. */
 struct caller {
     struct repli_call call;
     struct base_uuid host_id;
@@ -40,8 +41,8 @@ struct call_back {
 struct repli_reachability {
     struct caller callers[CALLERS_MAX];
     size_t caller_count;
-    struct repli_timer retry; /* armed while a check is in progress */
-    struct repli_timer *wake[WAKE_MAX];
+    struct repli_timer retry;           /* armed while a check is in progress */
+    struct repli_timer *wake[WAKE_MAX]; /* the waiters' timers, fired when the check ends */
     uint64_t valid_until_ns, next_report_ns;
     char failure[400]; /* the last failure that a member reported in this check, or empty */
     struct call_back serving[SERVING_MAX];
@@ -58,6 +59,8 @@ static void wake_waiters(struct repl *repl)
     }
 }
 
+/* Ends the check successfully if one member has connected and no live member is pending or has
+ * failed. */
 static void conclude_if_confirmed(struct repl *repl)
 {
     struct repli_reachability *r = repl->reachability;
@@ -112,6 +115,7 @@ static void caller_responded(struct repl *repl, struct repli_call *call, int rc,
     conclude_if_confirmed(repl);
 }
 
+/* Returns whether the member may be asked to connect to this node. */
 static bool is_caller(const struct repl *repl, const struct ring_member *member)
 {
     return member->state == RING_MEMBER_NORMAL && !repli_is_self(repl, member->host_id);

@@ -26,6 +26,7 @@ enum progress {
     PROGRESS_APPLIED,
 };
 
+/* The ECHO to one member, and its result. */
 struct probe {
     struct repli_call call;
     struct repli_agreement *agreement;
@@ -33,6 +34,7 @@ struct probe {
     enum progress progress;
     bool retried;
 };
+/* A committed change whose `done` waits for schema agreement. */
 struct repli_agreement {
     struct repl *repl;
     struct repl_change *change; /* its outcome is already set */

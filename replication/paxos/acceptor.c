@@ -42,6 +42,9 @@
 #define OP_COST 1024u
 #define READ_BYTES_MAX (UINT64_C(4) << 20)
 
+/* A PREPARE or ACCEPT that this acceptor is processing. A "deep" PREPARE also asks for the last
+ * done ballot on disk, that is, the last ballot whose value a majority has written. A "summary"
+ * describes the existing data that the proposer's mutation would overwrite. */
 struct repli_paxos_request {
     struct repl_store_op store_op;
     struct repl *repl;
@@ -53,22 +56,27 @@ struct repli_paxos_request {
     struct repli_paxos_request **owner; /* the local caller's handle, cleared at the end */
     struct base_shared *shared;
     struct base_slice body;
-    uint64_t ballot, former, deadline_ns, epoch; /* `epoch` is that of the proposer's plan */
-    size_t admitted;
+    /* `former` is the proposer's previous ballot, and `epoch` is that of its plan. */
+    uint64_t ballot, former, deadline_ns, epoch;
+    size_t admitted; /* bytes charged by repli_admit() */
+    /* `accept` distinguishes ACCEPT from PREPARE. The next five are the REPLI_PREPARE_ flags. The
+     * last is set once the reads have advanced to the last done ballot. */
     bool accept, deep, waits, has_reads, confirms, is_owner, reading_done;
-    struct base_slice wanted, mutation; /* PREPARE only */
-    struct base_reader wanted_left;
+    /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
+    struct base_slice wanted, mutation;
+    struct base_reader wanted_left; /* the part of `wanted` that is yet to be read */
     bool needs_summary, reading_summary;
     struct base_mutation footprint; /* `mutation`, decoded */
     struct base_schema *schema;     /* holds `table` while a summary is needed */
     const struct base_table *table;
-    int64_t since_us;
+    int64_t since_us;         /* the summary covers data from this timestamp on */
     struct repli_value value; /* ACCEPT only, as is `value_bytes` */
     struct base_slice value_bytes;
     struct base_read cmd;
     int64_t gc_before_s;
-    uint64_t stored_done;
+    uint64_t stored_done;         /* the last done ballot on disk */
     struct repli_promise promise; /* the response being built */
+    /* The rows for the response, and the mutation that stores an accepted value. */
     struct base_buf page, group;
     struct base_arena arena;
 };
@@ -96,6 +104,8 @@ static void request_free(struct repl *repl, struct repli_paxos_request *request)
         repli_instance_free_if_idle(repl, i);
 }
 
+/* Sends `body`, or the error `rc` with `text`, to the peer or the local caller. Frees the
+ * request. */
 static void response(struct repl *repl, struct repli_paxos_request *request, int rc,
                      struct base_slice body, const char *text)
 {
@@ -196,6 +206,7 @@ static bool deletes_many(const struct base_mutation *m)
     return m->range_count || !base_deletion_is_none(m->deletion);
 }
 
+/* Submits the read in `cmd` or the synced write in `group` to the store. */
 static enum repl_progress submit(struct repl *repl, struct repli_paxos_request *request,
                                  enum repl_store_kind kind)
 {
@@ -367,8 +378,12 @@ struct reserving {
     struct base_buf group;
 };
 
+/* Decides a PREPARE: fails or rejects it, makes it wait, returns only the rows, or promises. The
+ * ring's fence is the last epoch in which range ownership changed. */
 static void try_promise(struct repl *repl, struct repli_paxos_request *request);
 
+/* Completes the write of a reservation and frees it. The PREPAREs that waited for it are tried
+ * again, or failed if the write failed. */
 static void reserved(struct repl *repl, struct reserving *r)
 {
     struct repli_paxos *subsystem = repl->paxos;
@@ -399,6 +414,7 @@ static void reserve_done(struct repl_store_op *op)
     reserved(r->repl, r);
 }
 
+/* Starts a write that raises the reservation beyond `ballot`, unless one is in flight. */
 static void reserve(struct repl *repl, uint64_t ballot)
 {
     struct repli_paxos *subsystem = repl->paxos;
@@ -425,7 +441,8 @@ static void reserve(struct repl *repl, uint64_t ballot)
 }
 
 /* Returns whether the local rows are inconclusive, because a value that may have been chosen is not
- * written here or a transaction is not yet complete in all its partitions. */
+ * written here, or because the value is a part (one partition's share) of a multi-partition
+ * transaction that is not yet complete in all its partitions. */
 static bool lacks_write(const struct repli_instance *i)
 {
     return i->accepted && (!i->written || repli_instance_is_part(i));
@@ -457,6 +474,7 @@ static bool is_lease_taken(const struct repl *repl, const struct repli_instance 
            (i->waiting_prepares && i->waiting_prepares->ballot < request->ballot);
 }
 
+/* Inserts the PREPARE into the instance's waiting list, in ballot order. */
 static void wait_for_lease(struct repli_instance *i, struct repli_paxos_request *request)
 {
     struct repli_paxos_request **at = &i->waiting_prepares;
@@ -577,6 +595,8 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* ACCEPT. */
 
+/* Handles an ACCEPT: rejects a superseded ballot, or stores the value and responds once it is
+ * synced. */
 static void accept(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
@@ -658,7 +678,7 @@ static bool read_accept(struct repli_paxos_request *request, const struct base_r
     return true;
 }
 
-/* Decodes and validates ask->body, which outlives the request, and attaches the instance. */
+/* Decodes and validates request->body, which outlives the request, and attaches the instance. */
 static int read_body(struct repl *repl, struct repli_paxos_request *request, struct base_err *err)
 {
     struct base_reader in = base_reader(request->body);
@@ -704,6 +724,8 @@ static int read_body(struct repl *repl, struct repli_paxos_request *request, str
     return BASE_OK;
 }
 
+/* Handles a PREPARE. Answers a confirmation at once. Otherwise it releases the proposer's previous
+ * ballot and tries to promise the new one. */
 static void prepare(struct repl *repl, struct repli_paxos_request *request)
 {
     if (request->confirms) {

@@ -7,6 +7,7 @@
 #include "replication/paxos/paxos_private.h"
 #include "replication/write/write.h"
 
+/* The write of a chosen mutation. `hosts` lists the acceptors to notify when it succeeds. */
 struct chosen {
     struct repl_write write;
     struct repl *repl;

@@ -14,6 +14,7 @@
 #define PAGE_PARTITIONS 4096u
 #define PKEY_LEN_MIN 10u
 
+/* The read that serves one page of records to a peer. */
 struct page_read {
     struct repl_store_op store_op;
     struct repl *repl;
@@ -22,7 +23,8 @@ struct page_read {
     struct base_buf reply;
 };
 
-/* Builds the reply. Runs where it may block. A page ends only between two tokens. */
+/* Builds the reply: the last token that the page covers (le64), followed by the records. Runs where
+ * it may block. A page ends only between two tokens. */
 static int collect_page(struct repl_store_op *op, struct base_source *source, struct base_err *err)
 {
     struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);

@@ -16,6 +16,8 @@ static uint64_t hash_key(const struct base_uuid *table_id, struct base_slice pke
     return base_get_be64(pkey.data) ^ base_get_le64(table_id->b);
 }
 
+/* Returns the slot that holds the partition's highest promised ballot while it has no instance.
+ * Partitions share slots. */
 static uint64_t *promise_of(const struct repl *repl, const struct base_uuid *table_id,
                             struct base_slice pkey)
 {

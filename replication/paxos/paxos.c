@@ -21,6 +21,8 @@ static bool reads(const struct base_read *cmd, const struct repli_instance *i)
     return token > cmd->token_after && token <= cmd->token_upto;
 }
 
+/* Queues `wait` and returns true if the acceptor's state is not loaded yet, or if the read covers a
+ * value that is accepted but not yet written here. */
 static bool read_waits(struct repl *repl, const struct base_read *cmd, struct repli_wait *wait)
 {
     struct repli_paxos *subsystem = repl->paxos;
@@ -40,6 +42,8 @@ static bool read_waits(struct repl *repl, const struct base_read *cmd, struct re
     return true;
 }
 
+/* Returns whether a value accepted before the last change of range ownership (the ring's fence
+ * epoch) may still be unresolved. */
 static bool is_older_open(const struct repl *repl)
 {
     const struct repli_paxos *subsystem = repl->paxos;
@@ -49,6 +53,7 @@ static bool is_older_open(const struct repl *repl)
     return !subsystem->loaded || repli_paxos_awaits_live_members(repl);
 }
 
+/* Schedules the deletion of every accepted value. Returns true once none is left. */
 static bool drop_accepted(struct repl *repl)
 {
     struct repli_paxos *subsystem = repl->paxos;

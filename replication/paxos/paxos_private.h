@@ -16,7 +16,9 @@
  *
  * A round is "done" once a majority has written its value to the table. A "deep" round also reads
  * the last done ballot from each acceptor's disk. A "part" is the value that a multi-partition
- * transaction proposes in one of its partitions. */
+ * transaction proposes in one of its partitions. A value is "undecided" on an acceptor that has
+ * accepted it but not yet written it. A "fence" of a table is a key range in which this node may
+ * have lost data. */
 #ifndef REPLICATION_PAXOS_PAXOS_PRIVATE_H
 #define REPLICATION_PAXOS_PAXOS_PRIVATE_H
 
@@ -55,11 +57,12 @@ struct repli_value {
     struct base_slice mutation; /* if it changes nothing, it only names the partition */
     struct base_uuid table_id;
     struct base_slice pkey;
-    bool changes;
+    bool changes;                  /* the mutation is not empty */
     bool is_local;                 /* it was proposed at LOCAL_SERIAL */
     struct base_slice transaction; /* empty if not a part; the fields below are then zero */
     struct base_uuid id;           /* of the transaction */
     bool is_void;                  /* the transaction is aborted and writes nothing */
+    /* the transaction's partitions; decode with repli_value_partition() */
     struct base_reader partitions;
     size_t partition_count;
 };
@@ -84,23 +87,26 @@ struct repli_instance {
     struct base_hash_entry by_key;
     LIST_ENTRY(repli_instance) undecided_link;
     bool is_listed; /* in repli_paxos.undecided: accepted, not yet written here */
+    /* The highest promised ballot, and the monotonic time at which its lease ends. */
     uint64_t promised, lease_ns;
-    /* recent ballots that their proposers abandoned before the PREPARE arrived */
+    /* A ring buffer of recent ballots that their proposers abandoned before the PREPARE arrived,
+     * and the number ever added to it. */
     uint64_t given_up[16], given_up_count;
     uint64_t accepted;         /* ballot, or 0 if none */
     struct base_shared *value; /* holds the accepted value */
     struct base_slice value_bytes;
     size_t mutation_len;          /* prefix of the value; an id or a transaction may follow */
-    uint64_t epoch;               /* when this value was first accepted */
-    uint64_t opened_ns;           /* likewise, monotonic; 0 if loaded from disk */
+    uint64_t epoch;               /* the epoch in which this value was first accepted */
+    uint64_t opened_ns;           /* monotonic time of that; 0 if loaded from disk */
     uint64_t done, done_until_ns; /* last done ballot, cached for a short time */
     bool written;                 /* the value is in the local store or changes nothing */
     unsigned busy;                /* references held by operations in progress */
+    /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
     uint64_t recover_ns, recover_after_ns;
     uint64_t fresh_until_ns; /* until then a part is left to its coordinator */
-    bool recovering;
+    bool recovering;         /* a recovery round that this acceptor started is running */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
-    struct repli_wait *reads;
+    struct repli_wait *reads;                     /* reads that wait for the undecided value */
     struct repli_timer timer;
     struct base_uuid table_id;
     size_t pkey_len;
@@ -116,13 +122,14 @@ struct repli_paxos {
     /* Promises made before this process started are not known individually, but `floor` bounds
      * them. New promises may go up to `reserved`, which is on disk. */
     uint64_t floor, reserved;
+    /* A FIFO of the PREPAREs that wait for `reserved` to be raised, and its last link. */
     struct repli_paxos_request *unreserved, **unreserved_end;
-    bool reserving;
-    bool loaded;
+    bool reserving;              /* a write that raises `reserved` is in flight */
+    bool loaded;                 /* the acceptor's state has been read from disk */
     struct repli_wait *unloaded; /* reads waiting for `loaded` */
     struct repli_timer load_again;
     struct repli_paxos_recovery *recovery; /* while repl->is_abstaining, memory permitting */
-    /* proposer.c */
+    /* The lightweight transactions and recovery rounds in progress (proposer.c). */
     struct repli_proposal *proposals;
     size_t proposal_count;
     struct
@@ -130,10 +137,10 @@ struct repli_paxos {
         struct repli_round *first, *last;
         uint64_t moved_ns; /* when a round last left the queue */
     } queues[REPLI_PAXOS_QUEUES];
-    struct transaction *transactions; /* transaction.c */
+    struct transaction *transactions; /* in progress (transaction.c) */
     size_t transaction_count;
-    uint64_t last_ballot;
-    /* prune.c */
+    uint64_t last_ballot; /* the highest ballot that this node has picked as a proposer */
+    /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;
     size_t older_endings; /* pending writes that record a round of earlier owners as done */
@@ -166,7 +173,7 @@ enum {
 
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
 struct repli_promise {
-    bool agreed;
+    bool agreed;       /* the acceptor has promised or accepted the ballot */
     bool rows_only;    /* rows only: another proposer has the lease; nothing is undecided */
     bool is_partial;   /* the acceptor has lost state: it counts only if all replicas agree */
     uint64_t ballot;   /* if not agreed, the highest promised ballot */
@@ -176,8 +183,8 @@ struct repli_promise {
     uint64_t done;             /* last done ballot, or 0; read from disk only in a deep round */
     int64_t newest_us;         /* the highest timestamp in the rows */
     struct base_slice summary; /* for REPLI_PREPARE_SUMMARY; empty: there is no such data */
-    struct base_slice page;
-    bool has_pages; /* `page` holds one length-prefixed page per read command */
+    struct base_slice page;    /* the requested rows */
+    bool has_pages;            /* `page` holds one length-prefixed page per read command */
 };
 /* Validates and decodes a response. Returns false if it is malformed. */
 bool repli_promise_get(struct base_slice response, struct repli_promise *out);
@@ -288,7 +295,8 @@ BASE_MUST int repli_paxos_collect_rows(struct base_source *source, struct base_s
 /* Starts loading the accepted values and the ballot reservation. Retries until it succeeds. */
 void repli_paxos_load(struct repl *repl);
 
-/* Records of completed rounds for new replicas (handover.c). */
+/* Handles PAXOS_RECORDS, with which a new replica fetches the last done ballots of a token range
+ * (handover.c). */
 
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in);
 /* See repli_decisions.decode_records. */
@@ -300,13 +308,15 @@ BASE_MUST int repli_paxos_decode_records(const struct repl *repl, struct base_sl
 
 /* Starts or restarts recovery if a Paxos table has a new fence. */
 void repli_paxos_on_fences(struct repl *repl);
+/* Handles PAXOS_STATUS, with which a recovering acceptor polls the other members. */
 void repli_paxos_handle_status(struct repl *repl, struct repl_inbound *in);
 void repli_paxos_recovery_close(struct repl *repl);
 /* Finds tokens of a table that no other node replicates, for which an accepted value may be lost,
  * and that are not fenced yet. Returns false if there are none. Sets no id and no keys. */
 bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out);
-/* These two apply only while repl->is_abstaining. `completes` is true for an ACCEPT, and for the
- * PREPARE of a round that completes an earlier value. */
+/* Return whether an acceptor that has lost state may nevertheless vote on the partition, or serve
+ * the read. They apply only while repl->is_abstaining. `completes` is true for an ACCEPT, and for
+ * the PREPARE of a round that completes an earlier value. */
 bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *instance, bool completes);
 bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd);
 /* Returns whether a live member may still hold a chosen value that this node has forgotten. */
@@ -315,14 +325,16 @@ bool repli_paxos_awaits_live_members(const struct repl *repl);
 /* Paxos rounds (round.c). */
 
 enum repli_vote_state {
-    REPLI_VOTE_NOT_REQUESTED,
-    REPLI_VOTE_REQUESTED,
-    REPLI_VOTE_AGREED,
-    REPLI_VOTE_ROWS_ONLY,
-    REPLI_VOTE_REFUSED,
-    REPLI_VOTE_FAILED,
+    REPLI_VOTE_NOT_REQUESTED, /* the replica was not contacted */
+    REPLI_VOTE_REQUESTED,     /* the response is pending */
+    REPLI_VOTE_AGREED,        /* it has promised or accepted */
+    REPLI_VOTE_ROWS_ONLY,     /* it has returned rows without a promise */
+    REPLI_VOTE_REFUSED,       /* it has rejected the ballot */
+    REPLI_VOTE_FAILED,        /* the request failed or the response was malformed */
 };
-struct repli_vote { /* one replica's vote */
+/* One replica's vote in the round `of`. `own` is the pending request if the replica is this
+ * node. */
+struct repli_vote {
     struct repli_call call;
     struct repli_round *of;
     struct repli_paxos_request *own;
@@ -345,7 +357,8 @@ struct repli_round {
     const struct base_table *table; /* belongs to `schema` */
     struct ring_placement *placement;
     const struct ring_range *range;
-    uint64_t epoch;
+    uint64_t epoch; /* the epoch in which the round was planned */
+    /* The responses required for a majority, and for the client's consistency level. */
     struct repli_need serial, level;
     uint64_t ballot, former, highest_rejected; /* current, previous, highest seen in a rejection */
     uint64_t found;                            /* highest accepted ballot in the promises */
@@ -367,7 +380,9 @@ struct repli_round {
 BASE_MUST int repli_round_plan(struct repl *repl, struct repli_round *round,
                                struct base_arena *arena, int level, bool local,
                                struct repl_outcome *outcome);
+/* Stops the round and releases the schema, placement and votes that repli_round_plan() set. */
 void repli_round_unplan(struct repl *repl, struct repli_round *round);
+/* Stops the round and releases everything that it holds. */
 void repli_round_close(struct repl *repl, struct repli_round *round);
 /* Cancels the outstanding requests and discards the responses received. */
 void repli_round_stop(struct repl *repl, struct repli_round *round);
@@ -381,8 +396,9 @@ BASE_MUST int repli_round_stamp(const struct repl *repl, const struct repli_roun
                                 struct base_arena *arena, struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
 void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
-/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags. `on_response`
- * is called before they return, and may close the round. On NOMEM nothing was sent. */
+/* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and `wanted`
+ * holds the encoded conditions or read commands. `on_response` is called before they return, and
+ * may close the round. On NOMEM nothing was sent. */
 BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
                                   struct base_arena *arena, unsigned flags,
                                   struct base_slice wanted, struct base_slice mutation);
@@ -426,9 +442,10 @@ BASE_MUST int repli_round_rows(const struct repli_round *round, struct base_aren
  * closed. On failure (NOMEM, or an error from the source), *rows is NULL. */
 BASE_MUST int repli_reverse_rows(struct base_arena *arena, struct base_source **rows,
                                  struct base_err *err);
-/* Applies the timestamp rule to `mutation`, using what the promises report. `rule` sets the time.
- * If no summaries were requested, all timestamps are raised above those of the returned rows and
- * above rule.floor_us. Returns the errors of base_overwrite_apply. */
+/* Sets *out to a copy of `mutation` whose timestamps are raised above those of the data that it
+ * overwrites, as reported by the promises. `rule` selects the base time. If no summaries were
+ * requested, all timestamps are raised above those of the returned rows and above rule.floor_us.
+ * Returns the errors of base_overwrite_apply(). */
 BASE_MUST int repli_round_raise(const struct repli_round *round, struct base_slice mutation,
                                 struct base_overwrite rule, struct base_arena *arena,
                                 struct base_slice *out, struct base_err *err);

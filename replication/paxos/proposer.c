@@ -42,8 +42,12 @@
 #define OP_COST 2048u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
+/* In PHASE_WAITS no votes are expected: a retry or the write at the client's level is pending. */
 enum phase { PHASE_PREPARE, PHASE_ACCEPT, PHASE_WAITS };
 
+/* A lightweight transaction or a recovery round in progress. A value is "open" if it has been
+ * accepted but is not known to be "done", that is, written by a majority. A "deep" round also reads
+ * the last done ballot from each acceptor's disk. */
 struct repli_proposal {
     struct repli_round round;
     struct repl *repl;
@@ -67,7 +71,7 @@ struct repli_proposal {
     uint64_t own_since, own_replicas;
     struct repli_timer deadline, again;
     uint64_t started_ns;
-    size_t admitted;
+    size_t admitted; /* bytes charged by repli_admit() */
 };
 
 /* Writes a chosen mutation at the client's consistency level. It may outlive the proposal. */
@@ -76,6 +80,7 @@ struct level_write {
     struct repli_proposal *proposal; /* NULL once the proposal has ended */
 };
 
+/* Sends PREPARE with a new ballot, planning again first if the plan is outdated. */
 static void begin_round(struct repl *repl, struct repli_proposal *p);
 /* Counts the votes and advances the proposal if its phase has succeeded or failed. */
 static void check_votes(struct repl *repl, struct repli_proposal *p);
@@ -141,6 +146,8 @@ static void end(struct repl *repl, struct repli_proposal *p, int rc)
     proposal_free(repl, p);
 }
 
+/* Ends the proposal with an error whose text states whether the write may have taken effect. If it
+ * may have, any error but TIMEOUT and CLOSED becomes UNKNOWN. */
 static void fail(struct repl *repl, struct repli_proposal *p, int rc, const char *text)
 {
     if (p->write && p->unsure && rc != BASE_E_CLOSED)
@@ -260,6 +267,8 @@ static void retry(struct repl *repl, struct repli_proposal *p, uint64_t after_ns
     repli_timer_arm_after(repl, &p->again, after_ns);
 }
 
+/* Starts the commit of the chosen value. An empty value needs no write, so its round is done at
+ * once. */
 static void write_chosen(struct repl *repl, struct repli_proposal *p)
 {
     const struct repli_round *r = &p->round;
@@ -322,7 +331,8 @@ static int append_id(const struct repl *repl, struct repli_proposal *p, struct b
     return rc;
 }
 
-/* Sets *out to the value to propose: the raised mutation and the id of the proposal. */
+/* Sets *out to the value to propose: the mutation with its timestamps raised (invariant 3),
+ * followed by the id of the proposal. */
 static int make_value(struct repl *repl, struct repli_proposal *p, struct base_slice *out,
                       struct base_err *err)
 {
@@ -542,6 +552,9 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
     repli_write_start_plain(repl, &w->write);
 }
 
+/* Continues after a majority has accepted. Commits the value, and then responds to the client or,
+ * if the value was another proposer's, starts the next round. `level_met` is true if the
+ * acceptances also satisfy the client's consistency level. */
 static void accepted(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
     write_chosen(repl, p);

@@ -25,6 +25,7 @@ struct repli_paxos_done_batch {
     struct base_buf entries;
 };
 
+/* Delivers one batch to its member, which may be this node, and frees it. */
 static void notify_done(struct repl *repl, struct repli_paxos_done_batch *batches)
 {
     int member = ring_member_find(repl->ring, batches->host_id);
@@ -49,6 +50,7 @@ static void send_all_batches(struct repl *repl, struct repli_timer *timer)
     }
 }
 
+/* Appends an entry to the member's batch, and arms the timer that sends the batches. */
 static void queue_end(struct repl *repl, struct base_uuid host_id, uint64_t ballot,
                       const struct base_uuid *table_id, struct base_slice pkey, enum round_end end)
 {
@@ -112,7 +114,9 @@ struct ending {
     struct repl_store_op store_op;
     struct repl *repl;
     struct base_buf group, late; /* late: entries to process again once `group` is written */
-    bool is_older;               /* it counts in older_endings */
+    /* it ends a round that began before range ownership last changed, and counts in
+     * `older_endings` */
+    bool is_older;
 };
 
 static void ending_free(struct ending *ending)
@@ -147,6 +151,8 @@ static bool is_missing(struct repl *repl, const struct repli_instance *i, uint64
     return i && i->accepted == ballot && !i->written && repli_instance_is_ours(repl, i);
 }
 
+/* Adds the instance's accepted mutation to the write, and defers `entry` until that has
+ * completed. */
 static int write_late(struct ending *ending, const struct repli_instance *i,
                       struct base_slice entry)
 {
@@ -157,6 +163,8 @@ static int write_late(struct ending *ending, const struct repli_instance *i,
     return rc;
 }
 
+/* Applies one entry: adds the changes of the Paxos tables to the write, updates the instance, and
+ * lets waiting PREPAREs proceed. */
 static int end_round(struct repl *repl, struct ending *ending, const struct base_uuid *table_id,
                      struct base_slice pkey, uint64_t ballot, enum round_end end)
 {

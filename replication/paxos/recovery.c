@@ -33,6 +33,7 @@
 /* An older program cannot report its open rounds. It is assumed to complete each in this time. */
 #define ASSUMED_AGE_NS (3 * REPLI_PAXOS_RECOVER_MAX_NS)
 
+/* What a recovering acceptor knows about another member. The steps are those listed above. */
 struct peer {
     struct repli_call call;
     struct peer *next;
@@ -50,7 +51,7 @@ struct repli_paxos_recovery {
     bool lost_accepted;
     struct peer *peers;
     struct repli_timer timer;
-    struct repl_store_op write; /* of the new floor */
+    struct repl_store_op write; /* stores the new ballot floor */
     struct base_buf group;
     bool is_writing;
     uint64_t written_quiet_ns; /* quiet_ns when that write began */
@@ -154,6 +155,8 @@ static void record_status(struct repl *repl, struct peer *peer, uint64_t request
     peer->is_recovered |= age_ns <= requested_ns - subsystem->recovery->quiet_ns;
 }
 
+/* Records a status for a member whose version cannot report one, with the current time as its
+ * highest ballot. */
 static void assume_status(struct repl *repl, struct peer *peer, uint64_t requested_ns)
 {
     record_status(repl, peer, requested_ns, (uint64_t)repli_now_us(repl), ASSUMED_AGE_NS);
@@ -193,6 +196,8 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
     return peer->is_recovered;
 }
 
+/* Completes write_floor(). Releases the fences (ranges marked as possibly lost) of the Paxos tables
+ * and resumes voting, unless the write failed or a new loss has restarted the recovery. */
 static void end_recovery(struct repl_store_op *op)
 {
     struct repl *repl = op->ctx;
@@ -231,6 +236,7 @@ static void write_floor(struct repl *repl, struct repli_paxos_recovery *r)
         end_recovery(&r->write);
 }
 
+/* Polls all other members, and writes the floor once they and this node have passed step 3. */
 static void poll_members(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_paxos_recovery *r = repl->paxos->recovery;
@@ -301,7 +307,8 @@ static bool is_only_replica(struct repl *repl, const struct base_table *table, i
     }
 }
 
-/* Returns whether one salvaged fence of the table covers all of [first, last]. */
+/* Returns whether a single fence of the table, no longer pending salvage, covers all of [first,
+ * last]. */
 static bool is_fenced(const struct repl *repl, struct base_uuid table_id, int64_t first,
                       int64_t last)
 {
@@ -314,8 +321,9 @@ static bool is_fenced(const struct repl *repl, struct base_uuid table_id, int64_
     return false;
 }
 
-/* With one replica only transactions use Paxos. A transaction needs a transactional table, but an
- * SQL transaction may write the user's other tables with it. */
+/* Returns whether a multi-partition transaction may have written the table. With one replica only
+ * transactions use Paxos. A transaction needs a transactional table, but an SQL transaction may
+ * write the user's other tables with it. */
 static bool may_be_in_transaction(const struct base_schema *schema, const struct base_table *table)
 {
     static const char system[] = "system_";
@@ -349,6 +357,7 @@ bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
 
 /* What the acceptor may do. */
 
+/* How far other replicas have come: not yet through step 2, through step 2, or through step 3. */
 enum progress { PROGRESS_NONE, PROGRESS_RESPONDED, PROGRESS_RECOVERED };
 
 /* Returns the step that all other replicas of the range have passed. */
@@ -368,7 +377,8 @@ static enum progress range_progress(const struct repl *repl, const struct ring_r
     return least;
 }
 
-/* Rounds at LOCAL_SERIAL are completed within this data centre, so it needs a majority too. */
+/* Returns whether the replicas that are not recovering form a majority of `set`. Rounds at
+ * LOCAL_SERIAL are completed within this data centre, so it needs such a majority too. */
 static bool has_intact_majority(const struct repl *repl, const struct ring_set *set)
 {
     unsigned intact = 0, local = 0, local_intact = 0;
@@ -384,6 +394,7 @@ static bool has_intact_majority(const struct repl *repl, const struct ring_set *
     return intact > set->count / 2u && (local == 0 || local_intact > local / 2);
 }
 
+/* Returns the placement of the table's keyspace, or NULL if it or the recovery state is missing. */
 static const struct ring_placement *placement_of(struct repl *repl, struct base_uuid table_id)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);

@@ -162,9 +162,11 @@ bool repli_vote_written(const struct repli_vote *vote)
            vote->promise.accepted == vote->of->found;
 }
 
-/* Counts the selected votes among the replicas in `side`. Promises of acceptors that have lost
- * state count only if all votes do. A majority of such acceptors would otherwise overlook a chosen
- * value that an intact one holds (recovery.c). */
+/* Counts the votes that `counts` selects among the replicas in `side`, which is the range's write
+ * set or, while the range moves, its old or new replica set. `dc`, if not NULL, restricts them to
+ * one data centre. Promises of acceptors that have lost state count only if all votes do. A
+ * majority of such acceptors would otherwise overlook a chosen value that an intact one holds
+ * (recovery.c). */
 static unsigned count_side(const struct repl *repl, const struct repli_round *r,
                            const struct repli_need *need, const struct ring_set *side,
                            const struct base_slice *dc, repli_vote_counts *counts)
@@ -217,7 +219,8 @@ static bool is_any_vote(const struct repli_vote *vote)
     return true;
 }
 
-/* `dc` is NULL except at EACH_QUORUM. */
+/* Returns whether the client's level needs every replica of `side` that counts towards it. `dc` is
+ * NULL except at EACH_QUORUM. */
 static bool needs_all(const struct repl *repl, const struct repli_round *r,
                       const struct ring_set *side, const struct base_slice *dc)
 {
@@ -302,6 +305,8 @@ static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
                 rc == BASE_OK ? reply->body : (struct base_slice){0});
 }
 
+/* Sends `body` to the live replicas in scope, discarding earlier responses, and then calls
+ * `on_response`. */
 static void send_requests(struct repl *repl, struct repli_round *r, enum repl_verb verb,
                           struct base_slice body, struct base_shared *shared)
 {

@@ -60,6 +60,7 @@ static int stack_rows(struct base_arena *arena, struct base_source *rows,
     return rc;
 }
 
+/* Encodes the first partition of `rows` into `page`, with its rows in reverse order. */
 static int write_reversed_page(struct base_arena *arena, struct base_source *rows,
                                struct base_buf *page, struct base_err *err)
 {

@@ -155,6 +155,7 @@ struct load {
     struct repl_fence loss; /* the fence that is being raised */
 };
 
+/* Appends a live row in the format of repli_paxos_collect_rows(). Skips any other item. */
 static int add_found(struct base_buf *found, const struct base_item *item, struct base_slice pkey,
                      int64_t now_s)
 {
@@ -230,8 +231,8 @@ static int restore_state(struct repl *repl, struct base_slice found)
 
 static void load_done(struct repl_store_op *store_op);
 
-/* Raises the fence load->loss. Returns true if that completed at once; otherwise load_done() is
- * called later. */
+/* Fences the range load->loss, that is, marks it in the store as possibly lost. Returns true if
+ * that completed at once; otherwise load_done() is called later. */
 static bool raise_fence(struct repl *repl, struct load *load)
 {
     const struct base_table *table = base_schema_table_by_id(repl->schema, load->loss.table_id);
@@ -246,6 +247,9 @@ static bool raise_fence(struct repl *repl, struct load *load)
     return repli_store_submit(repl, &load->store_op) == REPL_DONE;
 }
 
+/* Continues after the read or after a fence was stored. Fences the user's ranges whose only
+ * accepted value may be lost, restores the acceptor's state and resumes the waiting reads. On
+ * failure it schedules another load. */
 static void loaded(struct repl *repl, struct load *load)
 {
     struct repli_paxos *subsystem = repl->paxos;

@@ -44,23 +44,29 @@
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
 enum phase {
-    PHASE_PREPARE, /* collect promises and rows for a client */
-    PHASE_CONFIRM, /* read-only: check that the promises still stand */
-    PHASE_ACCEPT,
+    PHASE_PREPARE,       /* collect promises and rows for a client */
+    PHASE_CONFIRM,       /* read-only: check that the promises still stand */
+    PHASE_ACCEPT,        /* propose the client's parts */
     PHASE_RESOLVE,       /* resolution: find out which partitions have their parts */
     PHASE_REACCEPT,      /* resolution: propose the parts again, then write them */
     PHASE_ABORT_MISSING, /* abort, step 1: partitions without a part accept a later value */
     PHASE_ABORT_REST,    /* abort, step 2: the others accept an abort marker */
-    PHASE_WAITS,
+    PHASE_WAITS,         /* no votes are expected: a retry or the commit is pending */
 };
 
+/* What resolution found in a partition: no value of this transaction, its part, or its abort
+ * marker. */
 enum found { FOUND_NOTHING, FOUND_PART, FOUND_ABORT };
 
-struct part { /* the transaction's state in one partition */
+/* The transaction's state in one partition. `is_contacted` is set if the partition takes part in
+ * the current phase. */
+struct part {
     struct repli_round round;
     struct transaction *of;
-    struct base_slice name, wanted, value; /* name: an empty mutation; wanted: read commands */
-    struct base_slice footprint;           /* what may be written; empty if unknown */
+    /* An empty mutation that names the partition, the encoded read commands, and the value to
+     * propose. */
+    struct base_slice name, wanted, value;
+    struct base_slice footprint; /* what may be written; empty if unknown */
     enum found found;
     bool is_contacted;
     bool is_mine; /* the value that it accepts belongs to this transaction */
@@ -84,10 +90,13 @@ struct transaction {
     uint64_t started_ns, deadline_ns;
     uint64_t proposed_ns, proposed_ballot, proposed_epoch; /* of the first ACCEPT */
     struct repli_timer deadline, again;
-    size_t admitted;
+    size_t admitted; /* bytes charged by repli_admit() */
 };
 
+/* Starts an attempt at the client's transaction, under a new id and ballot. */
 static void begin(struct repl *repl, struct transaction *t);
+/* Starts a round that finds out which partitions hold their parts. It is "deep": the acceptors also
+ * report the last ballot whose value a majority has written. */
 static void resolve(struct repl *repl, struct transaction *t);
 /* Counts the votes and advances the transaction if its phase has succeeded or failed. */
 static void check_votes(struct repl *repl, struct transaction *t);
@@ -163,6 +172,7 @@ static void end(struct repl *repl, struct transaction *t, int rc)
     transaction_free(repl, t);
 }
 
+/* Ends the transaction with an error whose text states whether it may have taken effect. */
 static void fail(struct repl *repl, struct transaction *t, int rc, const char *text)
 {
     if (t->unsure && rc != BASE_E_CLOSED && rc != BASE_E_TIMEOUT)
@@ -258,6 +268,7 @@ static void next_ballot(struct repl *repl, struct transaction *t)
     }
 }
 
+/* Enters `phase` and sends PREPARE to the replicas of every partition. */
 static void prepare_all(struct repl *repl, struct transaction *t, enum phase phase, unsigned flags)
 {
     const int64_t since_us = repl->ports.timestamp(repl->ports.ctx); /* before the commit time */
@@ -323,6 +334,7 @@ static void release_transaction(struct repl *repl, struct transaction *t)
         transaction_free(repl, t);
 }
 
+/* Frees a commit write and drops its reference to the transaction. */
 static void free_happened(struct happened *h)
 {
     release_transaction(h->repl, h->of);
@@ -453,6 +465,8 @@ static struct part *part_of(struct transaction *t, const struct base_uuid *table
     return NULL;
 }
 
+/* Sets each part's `footprint` from the writes that the client has declared. Returns INVALID for an
+ * undeclared partition. */
 static int put_footprints(struct transaction *t, const struct base_transaction *spec)
 {
     struct base_reader in = base_reader(spec->footprint);
@@ -602,6 +616,8 @@ static void resolve(struct repl *repl, struct transaction *t)
                 REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWNER : 0u));
 }
 
+/* Sets the part's `found`, `is_mine` and `value` from the promises. Sets *is_written if an acceptor
+ * has already written the part to its table. */
 static int find_part(struct transaction *t, struct part *part, bool *is_written)
 {
     uint64_t done;
@@ -712,6 +728,7 @@ static void abort_remaining_parts(struct repl *repl, struct transaction *t)
 
 /* State transitions. */
 
+/* Advances the transaction once a majority has agreed in every contacted partition. */
 static void all_agreed(struct repl *repl, struct transaction *t)
 {
     switch (t->phase) {
@@ -829,6 +846,7 @@ static int add_part(struct transaction *t, const struct base_transaction_partiti
     return rc;
 }
 
+/* Validates and admits a client's transaction, and creates its state in *out. */
 static int open_client(struct repl *repl, struct repl_transaction *client, struct transaction **out)
 {
     struct base_err *err = &client->outcome.err;

@@ -29,6 +29,7 @@ static bool is_key(const struct base_column *column)
     return column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING;
 }
 
+/* Returns how many of the command's filters can be served by an index. */
 static size_t indexed_count(const struct base_table *table, const struct base_read *cmd)
 {
     size_t n = 0;
@@ -129,7 +130,8 @@ void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_sl
 /* Collecting keys after a digest mismatch. */
 
 struct row_key {
-    size_t pkey_at, pkey_len, ckey_at, ckey_len; /* within gathering.bytes */
+    /* offsets and lengths within key_collector.bytes */
+    size_t pkey_at, pkey_len, ckey_at, ckey_len;
 };
 struct key_collector {
     struct base_buf bytes;
@@ -137,6 +139,8 @@ struct key_collector {
     size_t count, cap;
 };
 
+/* Adds a key; an empty `ckey` selects the whole partition. *pkey_at is the offset of the copy of
+ * `pkey` that the partition's keys share, or SIZE_MAX if there is none yet. */
 static int add_row_key(struct key_collector *g, struct base_slice pkey, size_t *pkey_at,
                        struct base_slice ckey)
 {
@@ -175,6 +179,8 @@ static int add_unrepaired(struct key_collector *g, struct base_source *source,
     return rc;
 }
 
+/* Adds the keys in the contact's page up to `end`: those of its rows if `of_rows` is set, and
+ * otherwise those of its partitions. */
 static int add_page(struct key_collector *g, const struct repli_fetch *f,
                     const struct repli_contact *c, const struct base_page_end *end, bool of_rows)
 {
@@ -215,6 +221,7 @@ static int compare_row_keys(const void *a, const void *b, void *ctx)
                                   base_slice(g->bytes.data + y->ckey_at, y->ckey_len));
 }
 
+/* Replaces `out` with the collected keys, sorted and without duplicates. */
 static int put_row_keys(struct key_collector *g, struct base_buf *out)
 {
     int rc = BASE_OK;

@@ -81,6 +81,7 @@ static bool is_long_down(const struct repl *repl, const struct ring_member *memb
     return repli_now(repl) - info.down_since_ns >= DEPARTING_DOWN_NS;
 }
 
+/* Returns whether every member of the data centre has been down for DEPARTING_DOWN_NS. */
 static bool is_dc_dead(const struct repl *repl, struct base_slice dc)
 {
     for (size_t i = 0; i < repl->ring->member_count; i++) {

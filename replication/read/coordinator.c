@@ -48,15 +48,15 @@ struct read_state {
     bool busy; /* a page is in progress (invariant 1) */
     bool has_position;
     struct base_buf position; /* pkey and ckey of the last position returned */
-    size_t pkey_len;
+    size_t pkey_len;          /* length of the pkey within `position` */
     uint64_t rows_before;     /* live rows of the position's partition so far */
     uint64_t rows;            /* live rows returned so far */
     uint64_t epoch;           /* the epoch of the current round */
-    size_t choice;            /* passed from fetch to fetch (read_private.h) */
+    size_t choice;            /* the filter whose index is used; passed from fetch to fetch */
     struct repli_timer timer; /* delays the retry of a round */
-    bool waiting;
-    uint64_t unavailable_ns; /* when this page first found too few replicas; 0: it has not */
-    bool stepping, again;
+    bool waiting;             /* the retry also starts as soon as the epoch advances */
+    uint64_t unavailable_ns;  /* when this page first found too few replicas; 0: it has not */
+    bool stepping, again;     /* round_begin() is running; it must start another round. */
     bool has_merged; /* SERIAL: the last round's page was merged, and `merged` is its digest */
     uint8_t merged[BASE_PAGE_DIGEST_LEN];
 };
@@ -90,6 +90,7 @@ static void count_outcome(struct repl *repl, const struct read_state *s, int rc)
         stats->read_failures++;
 }
 
+/* Completes the current page with `rc` and calls the read's `done`. */
 static void page_end(struct read_state *s, int rc)
 {
     struct repl *repl = s->repl;
@@ -152,6 +153,8 @@ static uint64_t rows_wanted(const struct read_state *s)
     return want < left ? want : left;
 }
 
+/* Returns the per-partition row limit for the replicas. There is none if rows are filtered
+ * later. */
 static uint64_t partition_limit(const struct read_state *s)
 {
     uint64_t limit = s->read->cmd->partition_row_limit;
@@ -240,6 +243,8 @@ static struct base_slice position_ckey(const struct read_state *s)
                : (struct base_slice){0};
 }
 
+/* Selects the candidate replicas and the required number of responses for a single-partition
+ * fetch. */
 static int partition_plan(struct read_state *s)
 {
     struct repl *repl = s->repl;
@@ -360,6 +365,8 @@ static bool retry_unavailable(struct read_state *s, int rc)
     return true;
 }
 
+/* Schedules a retry after BUSY, which a replica returns while it is healing, that is, restoring
+ * lost data from other replicas. Fails the page if the deadline is too near. */
 static void wait_for_healing(struct read_state *s)
 {
     struct repl_read *read = s->read;
@@ -558,6 +565,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
     return NULL;
 }
 
+/* Fails a page that has not been admitted. */
 static void refuse(struct repl_read *read, int rc, const char *text)
 {
     read->outcome.rc = base_err_set(&read->outcome.err, rc, "%s", text);
@@ -566,6 +574,7 @@ static void refuse(struct repl_read *read, int rc, const char *text)
     read->done(read);
 }
 
+/* Admits the next page, sets its deadline and starts its first round. */
 static void page_begin(struct repl *repl, struct repl_read *read)
 {
     struct read_state *s = read->state;

@@ -72,12 +72,14 @@ static enum failure_rank rank_of(int rc)
                                       : RANK_ERROR;
 }
 
+/* Marks the contact as failed, and records its error if it outranks the earlier ones. */
 static void contact_failed(struct repli_contact *c, int rc, const char *text)
 {
     struct repli_fetch *f = c->fetch;
     c->state = REPLI_CONTACT_FAILED;
     c->rc = rc;
-    /* At EACH_QUORUM only a replica of its own data centre can replace a fenced one. */
+    /* At EACH_QUORUM a replica that has lost data in the range can be replaced only by another of
+     * its own data centre. */
     if (f->each_dc && (rc == BASE_E_CORRUPT || rc == BASE_E_BUSY))
         repli_fetch_keep_dc(f, c->peer.host_id);
     if (rc != BASE_E_TIMEOUT && f->failures < REPL_FAILED_MAX)
@@ -124,6 +126,8 @@ static bool page_fits(const struct repli_fetch *f, const struct base_page_end *e
     return !r->after_pkey.len || base_page_end_compare(&after, end, r->cmd.reversed) < 0;
 }
 
+/* Validates a replica's response and stores it: index counts, subrange digests, a digest or a
+ * page. */
 static void on_contact_response(struct repli_contact *c, struct base_slice body)
 {
     struct repli_fetch *f = c->fetch;
@@ -282,6 +286,8 @@ static bool send_to_next(struct repli_fetch *f, bool digest)
 
 /* Completing the fetch. */
 
+/* Numbers of contacts: those that have responded, those that are pending, and of each kind those
+ * with a page rather than a digest. */
 struct tally {
     unsigned responded, pending, pages, page_pending;
 };
@@ -473,6 +479,7 @@ static void repair_written(struct repl *repl, struct repli_contact *c, int rc, c
     fetch_step(c->fetch);
 }
 
+/* Sends the contact's `repair` mutations to its replica, or writes them locally. */
 static void send_repair(struct repli_fetch *f, struct repli_contact *c)
 {
     struct repl *repl = f->repl;
@@ -498,6 +505,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
         on_repair_response(c, written, err.text);
 }
 
+/* Merges the pages and passes them to the `compare` callback, which replaces read repair. */
 static void compare_pages(struct repli_fetch *f)
 {
     int rc = repli_repair_merge(f, false, &f->err);
@@ -509,6 +517,8 @@ static void compare_pages(struct repli_fetch *f)
         finish(f, rc);
 }
 
+/* Merges the pages and enters phase REPAIR. Unless read repair is disabled, sends each replica what
+ * it lacks. */
 static void begin_repair(struct repli_fetch *f)
 {
     /* A streaming read repairs no replica, because a departing one with a full disk would block
@@ -575,6 +585,8 @@ static bool repair_elsewhere(struct repli_fetch *f)
 
 /* The state machine. */
 
+/* Completes the fetch once all repairs are acknowledged. Retries a failed repair on another replica
+ * if possible. */
 static void step_repair(struct repli_fetch *f)
 {
     for (struct repli_contact *c = f->contacts; c; c = c->next) {
@@ -629,6 +641,7 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
     }
 }
 
+/* Narrows the request once all subrange digests have arrived. */
 static void step_compare(struct repli_fetch *f)
 {
     struct tally t = count(f);
@@ -644,6 +657,8 @@ static void step_compare(struct repli_fetch *f)
         begin_full(f);
 }
 
+/* Advances phases FIRST, ROW_KEYS and FULL. Contacts more replicas if responses are missing, and
+ * otherwise compares or merges the responses. */
 static void step_requests(struct repli_fetch *f)
 {
     struct tally t = count(f);
@@ -706,6 +721,7 @@ static void begin_choose(struct repli_fetch *f, uint64_t left_ns)
         repli_timer_arm_after(f->repl, &f->speculation, left_ns / CHOOSE_SHARE);
 }
 
+/* Enters phase FIRST once the index counts have arrived, failed or taken too long. */
 static void step_choose(struct repli_fetch *f)
 {
     if (f->contacts && f->contacts->state == REPLI_CONTACT_PENDING && !f->speculating)

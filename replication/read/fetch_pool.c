@@ -6,6 +6,7 @@
 #define KEEP_BYTES_MAX ((size_t)64 << 10)
 #define MERGED_MAX ((size_t)1 << 30)
 
+/* Empties the buffer, and frees its memory if that is too large to keep in the free list. */
 static void buf_idle(struct base_buf *buf)
 {
     base_buf_reset(buf);

@@ -62,8 +62,8 @@ void repli_keyspace_scan_retry(struct repli_keyspace_scan *scan, int rc, const c
                BASE_SLICE_ARG(scan->keyspace), base_err_words(rc), text);
     end_read(scan);
     scan->failure = rc;
-    /* BUSY does not count as an attempt, because a healing replica will eventually succeed or fail
-     * with another error. */
+    /* BUSY does not count as an attempt, because a replica that is restoring lost data will
+     * eventually succeed or fail with another error. */
     scan->tries += rc != BASE_E_BUSY;
     if (rc != BASE_E_BUSY && scan->tries == WARN_AFTER_TRIES && scan->tries_max == 0)
         base_logf(scan->repl->ports.log, BASE_LOG_WARN,

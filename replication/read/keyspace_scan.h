@@ -39,9 +39,9 @@ struct repli_keyspace_scan {
     int64_t table_after;       /* that table is finished up to this token */
     bool is_open;              /* `read` is open */
     struct repli_timer timer;
-    uint64_t retry_ns;
-    unsigned tries;
-    int failure; /* the error of the last attempt */
+    uint64_t retry_ns; /* the next backoff delay, or 0 for the initial one */
+    unsigned tries;    /* consecutive failures */
+    int failure;       /* the error of the last attempt */
 };
 /* Starts the scan at the first table. Callbacks may run before this returns. */
 void repli_keyspace_scan_start(struct repli_keyspace_scan *scan);

@@ -25,18 +25,19 @@
 #define PAGES_MAX 8
 #define OUT_MAX ((size_t)1 << 30)
 
+/* Whether a subrange is yet to be fetched, is being fetched, or has a result to return. */
 enum slot_state { SLOT_IDLE, SLOT_REQUESTED, SLOT_READY };
 
 struct slot {
     struct repli_range *range;
     struct slot *next;
-    int64_t after, upto;
+    int64_t after, upto; /* the tokens (after, upto] */
     enum slot_state state;
     bool is_apart; /* `keeps_apart` was set when it was planned */
     struct repli_fetch *fetch;
     struct base_buf position; /* pkey and ckey to resume after; empty at first */
     size_t pkey_len;
-    uint64_t rows_before;
+    uint64_t rows_before; /* live rows of the position's partition so far */
     uint64_t rows, bytes; /* returned by this subrange so far */
 };
 
@@ -49,14 +50,15 @@ struct repli_range {
     void (*done)(struct repli_range *range, void *ctx);
     void *ctx;
     struct slot *head;
-    unsigned count, in_flight;
-    int64_t next_after; /* tokens after this one are not queued yet */
-    bool cut_all;
-    bool keeps_apart; /* a replica was fenced, so adjacent ranges are no longer combined */
-    unsigned factor;
-    size_t choice; /* passed from fetch to fetch (read_private.h) */
-    uint64_t subranges_done, rows_seen, bytes_seen;
-    /* The current page. */
+    unsigned count, in_flight; /* slots in the queue, and those being fetched */
+    int64_t next_after;        /* tokens after this one are not queued yet */
+    bool cut_all;              /* the queue reaches the end of the command's range */
+    bool keeps_apart; /* a replica has lost data, so adjacent ranges are no longer combined */
+    unsigned factor;  /* the concurrency factor */
+    size_t choice;    /* the filter whose index is used; passed from fetch to fetch */
+    uint64_t subranges_done, rows_seen, bytes_seen; /* totals of the finished subranges */
+    /* The current page. The flags mean: a page is requested; range_step() is running; it must make
+     * another iteration; it must free the range when it returns. */
     bool active, stepping, again, freed;
     uint64_t rows_wanted, partition_row_limit, began_ns, deadline_ns;
     struct base_buf out, end; /* the page, and its last position */
@@ -64,6 +66,8 @@ struct repli_range {
     struct repli_range_page result;
 };
 
+/* Moves finished subranges into the page in order and starts more fetches. Loops instead of
+ * recursing when a fetch completes synchronously. */
 static void range_step(struct repli_range *range);
 
 /* Lifecycle. */
@@ -269,9 +273,9 @@ static void page_finish(struct repli_range *range, bool more, uint64_t partition
     page_end(range, rc, more);
 }
 
-/* Before the deadline the caller may ask for a failed page again, and the subranges that have
- * already left the queue would then be missing. They are therefore returned as a short page, and
- * the next page repeats the subrange that failed. */
+/* Handles a failed subrange. Before the deadline the caller may ask for a failed page again, and
+ * the subranges that have already left the queue would then be missing. They are therefore returned
+ * as a short page, and the next page repeats the subrange that failed. */
 static void page_fail(struct repli_range *range, int rc)
 {
     const bool is_final = rc == BASE_E_TIMEOUT && repli_now(range->repl) >= range->deadline_ns;
@@ -290,8 +294,8 @@ static void slot_done(struct repli_fetch *f)
     range->in_flight--;
     slot->state = f->rc == BASE_OK ? SLOT_READY : SLOT_IDLE;
     if ((f->rc == BASE_E_CORRUPT || f->rc == BASE_E_BUSY) && !slot->is_apart) {
-        /* Combining ranges may have left no substitute for the fenced replica. Plan the slot
-         * again. */
+        /* Combining ranges may have left no substitute for the replica that has lost data. Plan the
+         * slot again. */
         range->keeps_apart = true;
     } else if (range->active) {
         struct repl_outcome *outcome = &range->result.outcome;
@@ -431,6 +435,7 @@ static int keep_end_of(struct repli_range *range, const struct slot *slot,
     return keep_end(range, base_slice(key, sizeof key), (struct base_slice){0});
 }
 
+/* Appends the fetch's page, without its end marker, to the output page. */
 static int take_body(struct repli_range *range, struct repli_fetch *f)
 {
     if (range->out.len)
@@ -442,6 +447,7 @@ static int take_body(struct repli_range *range, struct repli_fetch *f)
     return BASE_OK;
 }
 
+/* Makes the slot idle again, to be resumed after `end`. */
 static int set_slot_position(struct slot *slot, const struct base_page_end *end)
 {
     base_buf_reset(&slot->position);

@@ -10,6 +10,9 @@
  * - replica.c: the replica side of a read
  * - by_index.c: choosing the filters that replicas evaluate, and collecting the matching keys
  *
+ * A fence is a key range in which a replica may have lost data. Ordinary reads fail there, and a
+ * SALVAGE read returns what is left. COPY is a read for streaming.
+ *
  * Fetches, contacts and replica reads come from free lists and keep their buffers. In the steady
  * state a point read therefore allocates memory only in the transport. */
 #ifndef REPLICATION_READ_READ_PRIVATE_H
@@ -40,13 +43,15 @@ struct repli_replica_read {
     struct repl_store_op op;
     struct base_arena arena; /* holds the request body and the decoded command */
     struct base_command request;
+    /* The store reads: the rest of the partition in which the previous page ended, and what
+     * follows. */
     struct base_read partition, range;
     bool has_partition, has_range;
     bool salvage;               /* as in struct repl_store_op */
-    uint64_t fence;             /* the ring's fence epoch when the read was admitted */
+    uint64_t fence;             /* the last epoch that changed range ownership, as of admission */
     struct base_schema *schema; /* index reads: keeps the table alive for another thread */
     struct base_page_writer writer;
-    bool writing;
+    bool writing; /* `writer` has an unfinished page */
     struct base_buf page;
     uint8_t digest[BASE_PAGE_DIGEST_LEN]; /* the page's digest, if requested */
     uint64_t *counts;                     /* index match counts, if requested instead of a page */
@@ -84,8 +89,8 @@ enum repli_contact_state { REPLI_CONTACT_PENDING, REPLI_CONTACT_RESPONDED, REPLI
 struct repli_contact {
     struct repli_fetch *fetch;
     struct repli_peer peer; /* points into fetch->ring */
-    bool self;
-    bool salvage; /* request what is still readable inside the replica's fences */
+    bool self;              /* the replica is this node */
+    bool salvage;           /* request what is still readable inside the replica's fences */
     struct repli_call call;
     struct repli_replica_read *local; /* the pending read of the local replica */
     uint64_t sent_ns;
@@ -99,21 +104,21 @@ struct repli_contact {
     uint8_t
         digests[BASE_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
     struct base_buf repair; /* encoded mutations that the replica lacks */
-    size_t repair_count;
-    bool is_repair_target; /* its page was merged, or it takes a repair for another replica */
-    bool repair_failed;    /* its repair failed, and no substitute has been chosen yet */
-    struct repli_local_write *local_write;
+    size_t repair_count;    /* mutations in `repair` that are not acknowledged yet */
+    bool is_repair_target;  /* its page was merged, or it takes a repair for another replica */
+    bool repair_failed;     /* its repair failed, and no substitute has been chosen yet */
+    struct repli_local_write *local_write; /* the pending repair of the local replica */
     struct repli_contact *next;
 };
 
 enum repli_fetch_phase {
-    REPLI_FETCH_IDLE,
-    REPLI_FETCH_CHOOSE,
-    REPLI_FETCH_FIRST,
-    REPLI_FETCH_COMPARE,
-    REPLI_FETCH_ROW_KEYS,
-    REPLI_FETCH_FULL,
-    REPLI_FETCH_REPAIR,
+    REPLI_FETCH_IDLE,     /* not started, or in the free list */
+    REPLI_FETCH_CHOOSE,   /* one replica counts the matches of each index */
+    REPLI_FETCH_FIRST,    /* one replica sends the page, the others its digest */
+    REPLI_FETCH_COMPARE,  /* subrange digests locate a mismatch */
+    REPLI_FETCH_ROW_KEYS, /* after a mismatch of filtered pages, their keys are collected */
+    REPLI_FETCH_FULL,     /* after a mismatch, every contact sends its page */
+    REPLI_FETCH_REPAIR,   /* read repair is in flight */
     REPLI_FETCH_OVER
 };
 
@@ -123,10 +128,12 @@ struct repli_fetch {
      * called. */
     const struct base_table *table;
     struct base_command request;
-    unsigned required;
+    unsigned required; /* responses that the consistency level needs */
     uint64_t deadline_ns;
     enum repl_lane lane;
-    bool copies; /* this and `repair_bytes` are as in struct repl_read */
+    /* The read is for streaming. A nonzero `repair_bytes` means anti-entropy repair, and is the
+     * page size above which a mismatch is first narrowed down (see struct repl_read). */
+    bool copies;
     uint64_t repair_bytes;
     /* The position among the command's filters of the one whose index is used, when several have an
      * index and replicas are compared. SIZE_MAX if not chosen yet. The caller passes it on to the
@@ -138,7 +145,7 @@ struct repli_fetch {
     /* The candidate replicas, best first (repli_fetch_candidates()). */
     int64_t repaired_s; /* copied from the placement */
     bool each_dc;       /* the level needs a quorum in every data centre */
-    uint16_t *members;
+    uint16_t *members;  /* indexes in the ring; those before `next_member` have been contacted */
     size_t member_count, member_cap, next_member;
     /* Used by a refetch, and zero in a new fetch. The first `salvage_count` members are sent
      * SALVAGE. `compare` replaces read repair. It is called once differing pages have been merged
@@ -149,10 +156,12 @@ struct repli_fetch {
     int rc;
     struct base_err err;
     unsigned received, failures;
+    /* The mutations sent as repairs, and an estimate of the bytes skipped because their subrange
+     * digests matched. */
     uint64_t repaired, equal_bytes;
     struct repl_failed failed[REPL_FAILED_MAX]; /* as in repl_outcome */
-    bool data_present;
-    bool differed; /* the page was merged from pages that differed */
+    bool data_present; /* some replica has returned a page, not only a digest */
+    bool differed;     /* the page was merged from pages that differed */
     struct base_buf page;
     struct base_page_end end; /* points into `page` */
     /* Private state. */
@@ -160,20 +169,22 @@ struct repli_fetch {
     uint64_t partition_rows_max; /* the original limit, which phase FULL removes from the request */
     struct ring_state *ring;
     struct repli_contact *contacts;
-    struct base_buf body;
+    struct base_buf body;        /* the encoded request */
     struct base_filter *filters; /* storage for request.index */
     size_t filter_cap;
     struct base_buf row_keys;     /* the union of the keys found in phase ROW_KEYS, read in FULL */
     struct base_buf row_keys_end; /* the position up to which they were collected: pkey, ckey */
     size_t row_keys_end_pkey_len;
     bool by_row_keys, row_keys_more; /* reading `row_keys`; more data follows `row_keys_end` */
-    struct base_buf merged;
+    struct base_buf merged;          /* the merge of pages that differ */
     /* Repair only. The request was narrowed to fewer tokens than the original, `original_request`. */
     bool narrowed;
     struct base_command original_request;
-    uint64_t compared_bytes;
-    uint8_t edge[10];
+    uint64_t compared_bytes; /* estimated size of the data that is being compared */
+    uint8_t edge[10];        /* storage for end.pkey after a narrowed request */
+    /* The timers for the deadline and for the speculative retry. */
     struct repli_timer timer, speculation;
+    /* The state machine is running; it must make another iteration; a speculative retry is due. */
     bool stepping, again, speculating;
     int failure_rank, failure_rc; /* the most informative failure; its text is in `err` */
     struct repli_fetch *next;
@@ -285,7 +296,7 @@ void repli_fences_handle(struct repl *repl, struct repl_inbound *in);
 /* Range reads (range.c). */
 
 struct repli_range;
-/* Requests the next page. The previous request must have completed. */
+/* The result of one page of a range read. */
 struct repli_range_page {
     int rc;
     struct base_err err;
@@ -295,13 +306,15 @@ struct repli_range_page {
     struct base_slice end_pkey, end_ckey; /* borrowed from the range until the next page */
 };
 /* Creates a range read, or returns NULL if memory is exhausted. `read` must stay valid until
- * repli_range_free(). `done` is called when a page is available from repli_range_view() or has
- * failed, possibly before repli_range_page() returns. */
+ * repli_range_free(). repli_range_page() requests the next page, once the previous request has
+ * completed. `done` is called when the page is available from repli_range_view() or has failed,
+ * possibly before repli_range_page() returns. */
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
                                     void (*done)(struct repli_range *range, void *ctx), void *ctx);
 void repli_range_free(struct repli_range *range);
 void repli_range_page(struct repli_range *range, uint64_t rows_wanted, uint64_t partition_row_limit,
                       uint64_t deadline_ns);
+/* Returns the encoded page, which is valid until the next one is requested. */
 struct base_slice repli_range_view(const struct repli_range *range);
 const struct repli_range_page *repli_range_result(const struct repli_range *range);
 

@@ -39,6 +39,8 @@ static bool cell_same(const struct base_cell *a, const struct base_cell *b)
            base_slice_equal(a->path_original, b->path_original);
 }
 
+/* Adds the cells of `merged` that `replica_version` lacks or has in another version. Sets *any if
+ * there is one. */
 static int put_lacking_cells(struct base_row_builder *b, const struct base_row *merged,
                              const struct base_row *replica_version, bool *any)
 {
@@ -112,18 +114,21 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
 
 /* Partitions. */
 
+/* A cursor over one of the two inputs of a comparison. */
 struct side {
     struct base_source *source;
     struct base_partition partition;
     struct base_item item;
-    struct base_deletion open;
+    struct base_deletion open; /* the range tombstone that covers the current position */
 };
 
+/* A row that the replica lacks. */
 struct part {
     struct base_slice ckey;
     size_t at, len; /* the row's location in `rows`, which may be reallocated */
 };
 
+/* The state of repli_repair_difference(). */
 struct difference {
     struct base_uuid table_id;
     bool reversed;
@@ -172,6 +177,7 @@ static int track_missing_tombstone(struct difference *d, struct base_slice at)
     return rc;
 }
 
+/* Records the parts of a merged row that the replica lacks, if any. */
 static int note_row(struct difference *d, struct base_slice ckey, struct base_slice merged,
                     struct base_slice replica_version)
 {
@@ -184,6 +190,7 @@ static int note_row(struct difference *d, struct base_slice ckey, struct base_sl
     return rc == BASE_OK ? base_buf_put(&d->parts, &part, sizeof part) : rc;
 }
 
+/* Updates the side's open range tombstone as it moves past its current marker. */
 static void pass_marker(struct difference *d, struct side *side)
 {
     side->open = d->reversed ? side->item.before : side->item.after;
@@ -223,6 +230,8 @@ static int walk_items(struct difference *d)
     return rc;
 }
 
+/* Appends the recorded rows and tombstones as one mutation and increments *count, unless there are
+ * none. */
 static int put_partition(struct difference *d, struct base_deletion deletion,
                          struct base_slice static_row, struct base_buf *out, size_t *count)
 {
@@ -382,6 +391,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
     return rc;
 }
 
+/* Writes `source` into f->merged as a page that ends at `end` at the latest, and sets f->end. */
 static int write_merged(struct repli_fetch *f, struct base_source *source,
                         const struct base_page_end *end, struct base_err *err)
 {

@@ -46,6 +46,8 @@ struct source {
     struct base_key_bound same_upto;
 };
 
+/* The refetch of one segment. A fence is a key range in which a replica may have lost data, and a
+ * replica heals by restoring that range. */
 struct repli_refetch {
     struct repl *repl;
     void (*done)(struct repl *repl, const struct repli_refetch_result *result);
@@ -60,6 +62,7 @@ struct repli_refetch {
     struct ring_placement *placement;
     const struct ring_range *range;
     struct source *sources;
+    /* All sources, the fenced ones, and those whose reply to FENCES is pending. */
     size_t source_count, fenced_count, unanswered;
     bool has_quorum; /* the unfenced sources form a quorum */
     bool is_fetched; /* step 4 has begun */
@@ -70,6 +73,8 @@ struct repli_refetch {
     /* The mutations for this page: what this node lacks, followed by the deletions of invariant 3.
      */
     struct base_buf group;
+    /* The bytes and the number of the mutations that this node lacks, and the number of
+     * deletions. */
     size_t lacking_len, lacking_count, deletion_count;
     uint8_t suspected[BASE_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
     struct repl_store_op write;
@@ -248,8 +253,10 @@ static int compare_pages(struct repli_fetch *f)
 /* Fetching pages. */
 
 static void fetch_page(struct repl *repl, struct repli_timer *timer);
+/* Sends FENCES to every source (steps 1 and 4). */
 static void query_fences(struct repli_refetch *r);
 
+/* Continues after a page has been written: schedules the next one, or completes the segment. */
 static void end_page(struct repl_store_op *op)
 {
     struct repli_refetch *r = op->ctx;
@@ -294,6 +301,8 @@ static bool confirm_deletions(struct repli_refetch *r)
     return same;
 }
 
+/* Writes the fetched page's mutations locally. Unconfirmed deletions make it fetch the page again
+ * after the write timeout instead (invariant 3). */
 static void write_page(struct repli_fetch *f)
 {
     struct repli_refetch *r = f->ctx;
@@ -515,6 +524,8 @@ static void choose_sources(struct repl *repl, struct repli_refetch *r)
     query_fences(r);
 }
 
+/* Limits the segment to one range of the placement and queries its replicas. A segment that this
+ * node does not own is finished at once. */
 static void plan_segment(struct repl *repl, struct repli_refetch *r)
 {
     r->schema = base_schema_acquire(repl->schema);

@@ -1,4 +1,5 @@
-/* Refetching: restores a fenced key range of this replica from the other replicas (decision 47).
+/* Refetching: restores a fenced key range, one in which this replica may have lost data, from the
+ * other replicas (decision 47).
  *
  * A range is refetched in segments. Within a segment the set of replicas is constant, and each
  * replica is either fenced in all of its tokens or in none. */

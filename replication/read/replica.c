@@ -84,8 +84,10 @@ void repli_replica_reads_free(struct repl *repl)
 
 /* Admission. */
 
-/* Returns whether this node is a read replica for everything that the command covers. For a salvage
- * read of a token range it is enough to be a write replica, because a pending replica heals too. */
+/* Returns whether this node is a read replica for everything that the command covers. A salvage
+ * read returns what is left of a range with lost data, so that a replica can heal, that is, restore
+ * the range. For a salvage read of a token range it is enough to be a write replica, because a
+ * pending replica heals too. */
 static bool is_owner(const struct repl *repl, const struct ring_placement *placement,
                      const struct base_read *cmd, bool salvage)
 {
@@ -200,6 +202,8 @@ static bool is_short(const struct repli_replica_read *r)
     return r->request.limits.rows_max <= ROWS || (i > 0 && i == slices->count);
 }
 
+/* Returns whether `op` read the rest of a partition and the page continues with the following
+ * range. */
 static bool has_range_left(const struct repli_replica_read *r, const struct repl_store_op *op)
 {
     return op->cmd == &r->partition && r->has_range && !r->writer.ended;
@@ -444,9 +448,10 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
     return begin_or_wait(repl, r) ? REPL_DONE : REPL_PENDING;
 }
 
-/* The polling interval for deferred COPY requests. A node that streams a range gets the writes
- * planned before it became an owner only from this node, so its request waits until all of them are
- * in the store. It also waits for the throttle, so that streaming does not delay clients. */
+/* The polling interval for deferred COPY (streaming read) requests. A node that streams a range
+ * gets the writes planned before it became an owner only from this node, so its request waits until
+ * all of them are in the store. It also waits for the throttle, so that streaming does not delay
+ * clients. */
 #define COPIES_POLL_NS UINT64_C(1000000)
 
 static void poll_deferred_copies(struct repl *repl, struct repli_timer *timer)

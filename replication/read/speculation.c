@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+/* Converts a percentile or a duration to nanoseconds. Returns UINT64_MAX (never) for any other
+ * text. */
 static uint64_t parse_delay(const struct repl *repl, const char *text, uint64_t timeout_ns)
 {
     char *end; /* "99.9percentile" or "50ms", case-insensitive */

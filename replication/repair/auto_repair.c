@@ -51,6 +51,8 @@ static void retry_report(struct repl *repl, struct repli_timer *timer)
         report_repair(repl);
 }
 
+/* Schedules the next run once the report has a final result. Retries the report if another log
+ * entry won or no majority responded. */
 static void on_report_decided(struct repl *repl, struct repli_topology *topology,
                               const struct repl_outcome *outcome)
 {

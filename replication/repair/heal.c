@@ -1,15 +1,20 @@
-/* Automatic healing of the store's fences (decision 47). One fence is worked on at a time.
+/* Automatic recovery from local data corruption, called healing (decision 47).
  *
- *   pending    Once other replicas can supply the data, the store is permitted to discard the
- *              unreadable blocks. It replaces the fence by salvaged ones.
- *   salvaged   Refetching the range (replication/read/refetch.h) releases the fence. Fences
- *              of the Paxos tables are released by replication/paxos/recovery.c instead, and those
- *              of the other node-local tables at once.
- *   released   The store syncs its commit log and clears the fence.
+ * A fence is the store's durable record of a key range in which this replica may have lost data.
+ * Healing restores the range from other replicas and removes the fence. It works on one fence at a
+ * time, which passes through three states:
  *
- * Keys that every replica has lost are not released, nor are segments whose replicas cannot be
- * read. The first run of other keys is cleared, and what is left of the fence comes back as new
- * fences. A blocked segment therefore holds up no other.
+ *  - Pending: the corrupt SSTable is still in place. Once other replicas can supply the data, the
+ *    store is permitted to salvage the file, that is, to rewrite it without the unreadable blocks.
+ *    It replaces the fence by salvaged ones.
+ *  - Salvaged: the range is refetched (replication/read/refetch.h), which releases the fence.
+ *    Fences of the Paxos tables are released by replication/paxos/recovery.c instead, and those of
+ *    the other node-local tables at once.
+ *  - Released: the data is restored. The store syncs its commit log and clears (deletes) the fence.
+ *
+ * Keys that every replica has lost are not released, nor are parts of the range whose replicas
+ * cannot be read. The first run of other keys is cleared, and what is left of the fence comes back
+ * as new fences. A blocked part therefore holds up no other.
  *
  * Only the fence is durable. After a crash the range is refetched from its beginning. */
 #include <inttypes.h>
@@ -31,7 +36,7 @@ struct repli_heal {
     struct repl_fence current;
     struct repli_refetch *refetch;
     struct repl_store_op clear;
-    bool is_busy;
+    bool is_busy;             /* `refetch` or `clear` is in progress */
     struct base_err obstacle; /* why the most recently blocked fence is blocked */
 };
 
@@ -53,6 +58,9 @@ static const char *expendable_table(struct base_uuid id)
     return NULL;
 }
 
+/* Postpones the next attempt on the fence with exponential backoff. Reports the fence as blocked if
+ * `is_blocked` is set or it has failed too often. `needs_scrub` means that only the operator can
+ * resolve `cause`. */
 static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked, bool needs_scrub,
                   const char *cause)
 {
@@ -78,11 +86,12 @@ static void defer(struct repl *repl, struct repli_fence *fence, bool is_blocked,
 
 /* What other replicas can supply of the tokens that this node owns in a table's pending fences. */
 struct supply {
-    bool is_useful; /* a salvage lets some range heal, or lets its move finish */
+    bool is_useful; /* salvaging lets some range be refetched, or lets its move finish */
     bool has_down;  /* all other replicas of some range are down */
     bool has_sole;  /* some range has no other replica */
 };
 
+/* Adds to `supply` the state of the other replicas of each range that the fence overlaps. */
 static void add_supply(struct repl *repl, const struct ring_placement *placement,
                        const struct repl_fence *fence, struct supply *supply)
 {
@@ -104,7 +113,8 @@ static void add_supply(struct repl *repl, const struct ring_placement *placement
     }
 }
 
-/* The store salvages all of a table's pending fences together. */
+/* Summarizes the other replicas of all the table's pending fences, because the store salvages them
+ * together. */
 static struct supply find_supply(struct repl *repl, const struct base_table *table)
 {
     const struct ring_placement *placement =
@@ -118,6 +128,8 @@ static struct supply find_supply(struct repl *repl, const struct base_table *tab
     return supply;
 }
 
+/* Asks the store to salvage the table's corrupt SSTables, unless no other replica could supply any
+ * of the data. `table` is NULL for a node-local table. */
 static void request_salvage(struct repl *repl, struct repli_fence *fence,
                             const struct base_table *table)
 {
@@ -139,6 +151,7 @@ static bool is_at_end(const struct repli_fence *fence, const struct base_key_bou
     return base_key_bound_compare(key, &fence->range.keys.last) == 0;
 }
 
+/* Discards the fence's progress, so that the next attempt starts at its first key. */
 static void rewind_fence(struct repli_fence *fence)
 {
     fence->clearing = fence->range.keys;
@@ -155,7 +168,9 @@ static void accept_keys(struct repli_fence *fence, const struct base_key_bound *
     fence->next = base_key_bound_increment(last);
 }
 
-/* Records that the keys from fence->next to `last` stay fenced for now. */
+/* Records that the keys from fence->next to `last` stay fenced for now. If earlier keys have been
+ * restored, releases those. Otherwise continues after `last`, or backs off if that is the end of
+ * the fence. */
 static void skip_keys(struct repl *repl, struct repli_fence *fence,
                       const struct base_key_bound *last, bool needs_scrub, const char *cause)
 {
@@ -171,6 +186,8 @@ static void skip_keys(struct repl *repl, struct repli_fence *fence,
     }
 }
 
+/* Records how far the refetch got. After a failure, either skips the keys that cannot be fetched or
+ * retries later. */
 static void end_refetch(struct repl *repl, const struct repli_refetch_result *result)
 {
     struct repli_heal *heal = repl->heal;
@@ -209,6 +226,7 @@ static void start_refetch(struct repl *repl, struct repli_fence *fence)
 
 /* Released fences. */
 
+/* Logs the result of clearing a fence, and retries later if the fence still exists. */
 static void end_clear(struct repl_store_op *op)
 {
     struct repl *repl = op->ctx;
@@ -261,6 +279,7 @@ static bool has_step(const struct repl *repl, const struct repli_fence *fence)
            (repli_self(repl) >= 0 && base_schema_table_by_id(repl->schema, id));
 }
 
+/* Starts the next step for the fence that is due first: salvaging, refetching or clearing. */
 static void take_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_fence *next = NULL;
@@ -308,8 +327,9 @@ static void retry_all(struct repl *repl)
     heal_on_fences(repl);
 }
 
-/* A new replica copies a fence once reads fail with CORRUPT. A pending fence is not reported as
- * blocked until request_salvage has seen that move, and has had the file set aside. */
+/* Retries all fences after an epoch change. A new replica takes over a fence of this node once its
+ * reads fail with CORRUPT. A pending fence is therefore not reported as blocked until
+ * request_salvage() has seen that range movement and has had the corrupt file taken out of use. */
 static void heal_on_epoch(struct repl *repl)
 {
     for (size_t i = 0; i < repl->fence_count; i++)

@@ -72,6 +72,8 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
                                   rc == BASE_OK ? reply->body : (struct base_slice){0});
 }
 
+/* Sends the current step to one member, or runs it locally. A member that is down or has left gets
+ * the result UNAVAILABLE at once. */
 static void send_step(struct repli_incremental *marks, struct repli_incremental_member *m,
                       struct base_slice body)
 {

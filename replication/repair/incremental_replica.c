@@ -1,9 +1,8 @@
-/* Incremental repair, replica side (see incremental.c). Turns a step from a peer or from the local
- * coordinator into a store operation and returns the result. The request format is in
- * docs/formats/messages.md.
+/* Incremental repair, replica side (see incremental.c). Turns a step (BEGIN, SYNC or END) from a
+ * peer or from the local coordinator into a store operation and returns the result. The request
+ * format is in docs/formats/messages.md.
  *
- * Invariant: a struct marking belongs to the store until its response is built, and is then
- * freed. */
+ * Invariant: a `marking` belongs to the store until its response is built, and is then freed. */
 #include "replication/repair/repair_private.h"
 
 #include "ring/members.h"
@@ -11,6 +10,7 @@
 #define MARKINGS_MAX 64 /* concurrent steps from peers; each may hold a thread for seconds */
 #define BODY_MAX ((size_t)16 << 20)
 
+/* One step that this replica is executing. */
 struct marking {
     struct repl *repl;
     struct repl_inbound *in;             /* a peer's request, or NULL for a local one */
@@ -48,6 +48,7 @@ int repli_mark_put_repaired(struct base_buf *out, const struct base_repaired *r)
     return rc;
 }
 
+/* Decodes `count` table IDs into an array in `arena`. */
 static int get_tables(struct base_reader *in, struct base_arena *arena, size_t count,
                       const struct base_uuid **out)
 {
@@ -64,6 +65,8 @@ static int get_tables(struct base_reader *in, struct base_arena *arena, size_t c
     return BASE_OK;
 }
 
+/* Decodes what repli_mark_put_repaired() wrote. The ranges must be non-empty, ascending and
+ * disjoint. */
 static int get_repaired(struct base_reader *in, struct base_arena *arena, struct base_repaired *out)
 {
     uint64_t tables, count, bound;
@@ -90,6 +93,7 @@ static int get_repaired(struct base_reader *in, struct base_arena *arena, struct
     return BASE_OK;
 }
 
+/* Decodes the rest of an END request: the repair's time, the watermark and the repaired ranges. */
 static int get_end(struct marking *m, struct base_reader *in)
 {
     struct repl_store_repair *r = &m->repair;
@@ -114,6 +118,7 @@ static int get_end(struct marking *m, struct base_reader *in)
     return rc != BASE_OK ? rc : kept ? BASE_OK : BASE_E_NOMEM;
 }
 
+/* Decodes a request and prepares the store operation for it. Returns OK, CORRUPT or NOMEM. */
 static int decode(struct marking *m, struct base_slice body)
 {
     struct repl_store_repair *r = &m->repair;
@@ -145,6 +150,8 @@ static int decode(struct marking *m, struct base_slice body)
 
 /* Responses. */
 
+/* Encodes the response body. Only BEGIN has one: the watermark, and each table's total and
+ * unrepaired bytes. */
 static int put_response(const struct marking *m, struct base_buf *out)
 {
     const struct repl_store_repair *r = &m->repair;
@@ -161,6 +168,7 @@ static int put_response(const struct marking *m, struct base_buf *out)
     return rc;
 }
 
+/* Passes the result to the requester and frees `m`. */
 static void send_response(struct marking *m, int rc, const char *text)
 {
     struct repl *repl = m->repl;

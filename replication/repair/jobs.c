@@ -37,10 +37,13 @@ struct space { /* a keyspace with ranges to repair */
     bool is_durable; /* durable_writes; otherwise nothing is marked repaired, as it may be lost */
 };
 
-struct part { /* a token range (after, upto] of a keyspace */
+/* A token range (after, upto] of the job's keyspace with index `space`. `done` means that it was
+ * repaired successfully, and `is_reported` that a SYNC step has ended since. */
+struct part {
     size_t space;
     int64_t after, upto;
-    const size_t *members; /* indexes in marks.members; none if it is not to be marked repaired */
+    /* its replicas, as indexes of session members; none if it is not to be marked repaired */
+    const size_t *members;
     size_t member_count;
     bool done, is_reported;
 };
@@ -54,10 +57,12 @@ struct repli_repair_job {
     struct space *spaces;
     size_t space_count, space_cap;
     struct part *parts;
-    size_t part_count, part_cap, at;
-    uint64_t fence; /* ring fence at the start; nothing is marked repaired once it changes */
-    struct repli_incremental marks;
-    uint64_t reported_ns;
+    size_t part_count, part_cap, at; /* `at` is the index of the range being repaired. */
+    /* The last epoch that changed range ownership, as of the job's start. Nothing is marked
+     * repaired once it changes. */
+    uint64_t fence;
+    struct repli_incremental marks; /* the incremental repair session */
+    uint64_t reported_ns;           /* when the last step of the session ended */
     struct repli_keyspace_scan scan;
     struct repli_view_check *view_check; /* of the current range, after its scan; or NULL */
     struct repli_timer timer;            /* starts the next range or throttled page */
@@ -65,6 +70,7 @@ struct repli_repair_job {
 
 /* Selecting ranges. */
 
+/* Returns whether the member is in one of the data centres being repaired. */
 static bool is_in_dcs(const struct repli_repair_job *job, uint16_t member)
 {
     const struct repl_repair *repair = job->repair;
@@ -100,6 +106,7 @@ static bool is_mine(const struct repli_repair_job *job, const struct ring_range 
     return mine && count >= replicas_min;
 }
 
+/* Adds the range's read replicas to the session and records them in `part`. */
 static int put_members(struct repli_repair_job *job, const struct ring_range *range,
                        struct part *part)
 {
@@ -113,6 +120,9 @@ static int put_members(struct repli_repair_job *job, const struct ring_range *ra
     return rc;
 }
 
+/* Adds the tokens (after, upto] of `range` to the job, for the keyspace that put_space() adds next.
+ * The range will not be marked repaired if it is moving or the repair is limited to some data
+ * centres. */
 static int put_part(struct repli_repair_job *job, const struct ring_range *range, int64_t after,
                     int64_t upto)
 {
@@ -126,6 +136,7 @@ static int put_part(struct repli_repair_job *job, const struct ring_range *range
     return is_moving || job->repair->dc_count ? BASE_OK : put_members(job, range, part);
 }
 
+/* Adds the keyspace and its selected tables to the job. */
 static int put_space(struct repli_repair_job *job, const struct base_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
@@ -149,6 +160,7 @@ static int put_space(struct repli_repair_job *job, const struct base_keyspace *k
     return rc;
 }
 
+/* Adds the keyspace's ranges that this node repairs, clipped to the requested tokens. */
 static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
@@ -246,6 +258,7 @@ static void job_end(struct repli_repair_job *job)
     repair->done(repair);
 }
 
+/* Records the error unless the repair already has one. */
 static void note_failure(struct repl_repair *repair, int rc, const char *text)
 {
     if (repair->outcome.rc == BASE_OK)
@@ -259,6 +272,8 @@ static void wait_for(struct repli_repair_job *job, uint64_t ns,
     repli_timer_arm_after(job->repl, &job->timer, ns);
 }
 
+/* Marks completed ranges as repaired if that is due. Otherwise starts the next range, or ends the
+ * job after the last. */
 static void next_part(struct repl *repl, struct repli_timer *timer);
 
 /* Marking ranges as repaired. */
@@ -275,6 +290,8 @@ static bool is_marked(const struct repli_repair_job *job, const struct part *par
     return part->done && !part->is_reported && all && has && job->spaces[part->space].is_durable;
 }
 
+/* Appends the ranges that `member` may mark as repaired to its END request, merging adjacent
+ * ones. */
 static int put_done(void *ctx, size_t member, struct base_buf *out)
 {
     struct repli_repair_job *job = ctx;
@@ -329,6 +346,7 @@ static bool is_marking_due(const struct repli_repair_job *job)
 
 /* Scanning. */
 
+/* Records the result of the current range and schedules the next one. */
 static void end_part(void *ctx, int rc, const char *text)
 {
     struct repli_repair_job *job = ctx;
@@ -351,6 +369,8 @@ static void next_page(struct repl *repl, struct repli_timer *timer)
     repli_keyspace_scan_next(&BASE_CONTAINER(timer, struct repli_repair_job, timer)->scan);
 }
 
+/* Counts a compared page and requests the next one, subject to the rate limit. Adapts two sizes to
+ * the density of mismatches: that of a page, and that of the data repaired around a mismatch. */
 static void page_compared(struct repli_keyspace_scan *scan)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
@@ -384,6 +404,8 @@ static bool has_marks(const struct repli_repair_job *job, const struct part *par
     return all && job->repl->ring->fence == job->fence;
 }
 
+/* Configures the read of a table. It covers only unrepaired data where that is possible and
+ * cheaper. */
 static void prepare(struct repli_keyspace_scan *scan)
 {
     const struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
@@ -408,6 +430,7 @@ static unsigned get_max_tries(const struct repli_repair_job *job, const struct p
     return TRIES_MAX;
 }
 
+/* Ends the current range after its scan, or first checks its materialized views. */
 static void end_walk(struct repli_keyspace_scan *scan, int rc)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);

@@ -1,10 +1,11 @@
-/* Detects a start from an old copy of the data directory, and has the node rebuilt from the other
- * replicas (docs/decisions/0044-outdated-replicas.md).
+/* Detects a start from an old copy of the data directory, such as a backup, and has the node
+ * rebuilt from the other replicas (docs/decisions/0044-outdated-replicas.md).
  *
- * The purge horizon is the lowest repaired_s of all members, and only a member itself advances its
- * own. The directory records the last time at which it was known to be current. A node that was
- * only stopped, however long, finds its repaired_s below that time. If it is above, another
- * incarnation of this node has completed a repair that this directory has no record of, and
+ * The metadata log records each member's last complete repair as `repaired_s`, and only a member
+ * itself advances its own. The lowest of them is the purge horizon: older tombstones may be purged.
+ * The directory records in `current_s` the last time at which it was known to be up to date. A node
+ * that was only stopped, however long, finds its repaired_s below that time. If it is above,
+ * another incarnation of this node has completed a repair that this directory has no record of, and
  * tombstones that it lacks may have been purged.
  *
  * Invariants:
@@ -21,19 +22,20 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-/* Well below the hour by which repaired_s lags the repair. A copy that is younger than the
- * difference is never taken for too old, so a cluster's backups need not be simultaneous. */
+/* How often current_s is refreshed. This is well below the hour by which repaired_s lags the
+ * repair. A copy that is younger than the difference is never taken for too old, so a cluster's
+ * backups need not be simultaneous. */
 #define HEARTBEAT_NS UINT64_C(600000000000)
 #define HEARTBEAT_RETRY_NS UINT64_C(2000000000)
 #define RETRY_NS UINT64_C(200000000)
 
 struct repli_old_copy {
-    int64_t durable_s; /* the value of repl->current_s that is on disk */
-    struct repl_meta_op put;
+    int64_t durable_s;       /* the value of repl->current_s that is on disk */
+    struct repl_meta_op put; /* writes current_s to disk */
     uint8_t put_value[8];
     bool is_putting;
     struct repli_timer step, heartbeat;
-    struct repli_topology rebuild;
+    struct repli_topology rebuild; /* the proposal that takes this node out of its ranges */
     bool is_void;            /* the log has taken this node out of its ranges since the detection */
     struct base_err refusal; /* why the last proposal failed */
 };
@@ -59,6 +61,7 @@ static void on_put_done(struct repl_meta_op *op)
     repli_event_end(repl);
 }
 
+/* Starts writing current_s to disk, unless it is already there or a write is in flight. */
 static void save(struct repl *repl)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
@@ -78,6 +81,7 @@ static void save(struct repl *repl)
         finish_put(repl);
 }
 
+/* Raises repl->current_s to at least `current_s` and starts saving it. */
 static void advance(struct repl *repl, int64_t current_s)
 {
     if (repl->current_s < current_s)
@@ -106,6 +110,7 @@ static bool is_in_step(const struct repl *repl)
     return repl->ring->member_count > 1;
 }
 
+/* Advances current_s to the present if this node is up to date. */
 static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 {
     const bool is_current = !repl->is_too_old && is_in_step(repl);
@@ -117,7 +122,9 @@ static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 
 /* Rebuilding. */
 
-/* The repaired_s of a joining member is set to the horizon, without a repair of its own. */
+/* Raises current_s to this member's repaired_s or the purge horizon, whichever is later, when the
+ * node has no old rows to protect. The repaired_s of a joining member is set to the horizon,
+ * without a repair of its own. */
 static void accept_ring(struct repl *repl, const struct ring_member *self)
 {
     const int64_t horizon_s = ring_repaired_s(repl->ring);
@@ -137,6 +144,9 @@ static void on_rebuild_decided(struct repl *repl, struct repli_topology *topolog
         repli_timer_arm_after(repl, &subsystem->step, outcome->rc == BASE_OK ? 0 : RETRY_NS);
 }
 
+/* Retries saving current_s. If the data is too old, also advances the recovery: drops the accepted
+ * Paxos proposals, proposes to take this node out of its ranges, and clears `is_too_old` once that
+ * has happened. */
 static void on_step(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_old_copy *subsystem = repl->old_copy;
@@ -158,6 +168,8 @@ static void on_step(struct repl *repl, struct repli_timer *timer)
     }
 }
 
+/* Compares this member's repaired_s with current_s, and starts the recovery if the data is too
+ * old. */
 static void check_ring(struct repl *repl)
 {
     struct repli_old_copy *subsystem = repl->old_copy;

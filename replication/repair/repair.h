@@ -6,7 +6,8 @@
 #include "replication/core/subsystem.h"
 
 extern const struct repli_subsystem repli_repairs_subsystem;
-extern const struct repli_subsystem repli_heal_subsystem; /* heal.c */
+/* refetches data lost to corruption (heal.c) */
+extern const struct repli_subsystem repli_heal_subsystem;
 extern const struct repli_subsystem repli_old_copy_subsystem;
 
 #endif

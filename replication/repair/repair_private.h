@@ -11,27 +11,32 @@ struct marking;
 struct repli_incremental;
 struct repli_repair_job;
 
-/* Incremental repair sessions. */
+/* The steps of an incremental repair session. BEGIN collects each replica's watermark (the current
+ * position of its store), SYNC makes the replicas' data durable, and END marks the compared ranges
+ * as repaired up to the watermark. */
 
 enum repli_mark_step { REPLI_MARK_BEGIN = 1, REPLI_MARK_SYNC = 2, REPLI_MARK_END = 3 };
 
+/* A replica that takes part in a session. */
 struct repli_incremental_member {
     struct repli_incremental *marks;
     struct base_uuid host_id;
     struct repli_call call;
     struct marking *local; /* pending step on the local replica, or NULL */
     int rc;                /* result of the last step */
-    bool has_mark;
-    bool is_durable; /* set before END if the member acknowledged SYNC */
+    bool has_mark;         /* the member answered BEGIN, so `mark` is valid */
+    bool is_durable;       /* set before END if the member acknowledged SYNC */
     struct base_repair_watermark mark;
 };
-/* Adds a table to the session. Returns OK or NOMEM. */
+/* A table of a session, with the sizes that the replicas reported in response to BEGIN. */
 struct repli_incremental_table {
     struct base_uuid id;
-    uint64_t total, least, most; /* bytes: largest replica's size; min and max unrepaired */
+    /* In bytes: the size on the largest replica, and the smallest and largest amount of unrepaired
+     * data on any replica. */
+    uint64_t total, least, most;
 };
-/* An incremental repair session. The caller provides zeroed storage and sets the first four
- * fields. */
+/* An incremental repair session. The caller provides zeroed storage and sets `repl`, `at_s`,
+ * `since_s` and `done`. */
 struct repli_incremental {
     struct repl *repl;
     int64_t at_s, since_s; /* start time; data repaired before since_s is compared again */
@@ -42,8 +47,8 @@ struct repli_incremental {
     struct repli_incremental_table *tables;
     size_t table_count, table_cap;
     enum repli_mark_step step;
-    size_t pending;
-    struct repli_timer timer;
+    size_t pending;           /* responses that the current step still waits for */
+    struct repli_timer timer; /* calls `done` */
 };
 /* Sets *at to the member's index in the session, adding the member if necessary. Returns OK or
  * NOMEM. */
@@ -73,24 +78,26 @@ void repli_incremental_replica_local(struct repl *repl, struct repli_incremental
                                      struct base_slice body);
 /* Detaches a pending local step from its session. The step frees itself when it completes. */
 void repli_incremental_replica_detach(struct marking *m);
+/* Runs the step that a peer's request describes, and replies. */
 void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in);
 /* Appends the header of a step's request (docs/formats/messages.md). */
 BASE_MUST int repli_mark_put(struct base_buf *out, enum repli_mark_step step, int64_t at_s,
                              int64_t since_s, struct base_repair_watermark mark);
+/* Appends a set of tables and their repaired token ranges to an END request. */
 BASE_MUST int repli_mark_put_repaired(struct base_buf *out, const struct base_repaired *r);
 
-/* Jobs. */
+/* The state of the repair subsystem. */
 
 struct repli_repairs {
     struct repli_repair_job *jobs; /* newest first */
     uint64_t next_number;
     size_t markings; /* peers' session steps in progress here */
-    /* auto_repair.c */
+    /* The remaining fields belong to auto_repair.c. */
     struct repl_repair auto_repair;
-    struct repli_timer due;
-    struct repli_topology repaired;
-    uint64_t since;  /* epoch at which the auto repair began */
-    int64_t began_s; /* its start by the wall clock, minus LATE_S */
+    struct repli_timer due;         /* starts or interrupts a run, or retries its report */
+    struct repli_topology repaired; /* the RING_CHANGE_REPAIRED proposal that reports a run */
+    uint64_t since;                 /* epoch at which the auto repair began */
+    int64_t began_s; /* its wall-clock start time, minus the allowance for late deletions */
     bool auto_repair_running;
 };
 

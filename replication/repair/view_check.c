@@ -1,4 +1,5 @@
-/* Checking materialized views against their base tables (view_check.h).
+/* The repair step that checks materialized views against their base tables and deletes the view
+ * rows that are outdated (view_check.h).
  *
  * The views are read page by page. For a batch of live rows the base rows are read from all
  * replicas at the same time, and the resulting deletions are written before the next batch starts.
@@ -25,8 +26,8 @@
 
 /* The read of one base row. */
 struct lookup {
-    struct base_view_row found, base;
-    struct base_deletion covering; /* the partition or range deletion over the base row */
+    struct base_view_row found, base; /* the view row, and the base row that it derives from */
+    struct base_deletion covering;    /* the partition or range deletion over the base row */
     struct base_range slice;
     struct base_read cmd;
     struct repl_read read;
@@ -35,7 +36,7 @@ struct lookup {
 struct repli_view_check {
     struct repl *repl;
     struct repli_view_check_request request;
-    struct base_uuid *views;
+    struct base_uuid *views; /* IDs of the views to check; owned */
     struct repli_keyspace_scan scan;
     struct repli_timer timer;
 
@@ -50,13 +51,15 @@ struct repli_view_check {
     struct base_arena arena;
     struct lookup lookups[BATCH_ROWS];
     size_t lookup_count, unanswered;
-    struct base_view_check rows;
+    struct base_view_check rows; /* compares the rows and appends to `deletions` */
     struct base_buf deletions;
     struct repl_write write;
     bool is_writing;
     bool is_closed; /* a write cannot be cancelled, so its end frees the check */
 };
 
+/* Does the first of these that applies: pause for the rate limit, retry the page after an error,
+ * write the batch's deletions, start the next batch, or end the page. */
 static void take_step(struct repl *repl, struct repli_timer *timer);
 
 /* Schedules `step`. Every step starts from the timer, so that ports that complete at once cause no
@@ -195,6 +198,7 @@ static int start_lookup(struct repli_view_check *c, const struct base_item *item
     return BASE_OK;
 }
 
+/* Starts the lookups for up to BATCH_ROWS further live rows of the page. */
 static void start_batch(struct repli_view_check *c)
 {
     c->unanswered = 1; /* until all lookups have started */
@@ -251,6 +255,8 @@ static void write_deletions(struct repli_view_check *c)
 
 /* Scanning the views. */
 
+/* Requests the next page. After a view's last page, warns of rows that are newer than the base
+ * table. */
 static void end_page(struct repli_view_check *c)
 {
     const struct base_table *view = c->scan.table;

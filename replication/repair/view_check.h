@@ -11,8 +11,8 @@ struct repli_view_check_request {
     struct repl_repair *repair; /* selects the tables and the mode; `repaired` is increased */
     struct base_slice keyspace;
     int64_t after, upto;  /* the views' tokens (after, upto] */
-    int64_t unrepaired_s; /* as in struct base_read */
-    unsigned tries_max;   /* for each page */
+    int64_t unrepaired_s; /* if not 0, reads only the data not repaired since this time */
+    unsigned tries_max;   /* maximum attempts for each page */
     /* Called once, from a later event. `text` describes a failure. It may close the check. */
     void (*done)(void *ctx, int rc, const char *text);
     void *ctx;

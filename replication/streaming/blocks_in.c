@@ -1,6 +1,7 @@
-/* Receiving side of a stream session. It fetches token ranges from one member as whole SSTable
- * blocks, table by table, and commits each table atomically (BLOCKS in docs/formats/messages.md;
- * lsm/import.c).
+/* Receiving side of a stream session. It fetches token ranges from one member, the source, as whole
+ * SSTable blocks, table by table, and commits each table atomically (BLOCKS in
+ * docs/formats/messages.md; lsm/import.c). The source reads from an export, this node writes to an
+ * import, and a piece is the data of one response.
  *
  * States:
  *  - `OPENING`: the source opens an export of the table. A table without data is skipped.
@@ -13,7 +14,7 @@
  * Invariants:
  *  1. At most one RPC and one store operation are pending, and two pieces are in memory.
  *  2. A lost message is requested again. Any other failure restarts the table with exponential
- *     backoff. After TRIES attempts the caller must use another method. A full local disk is
+ *     backoff. After `TRIES` attempts the caller must use another method. A full local disk is
  *     retried indefinitely, because no other method would help.
  *  3. A session that is closed during a store operation is freed when the operation completes.
  *  4. A table with materialized views is skipped. Imported blocks produce no view updates, so a
@@ -40,24 +41,25 @@ struct repli_stream_session {
     void (*ended)(struct repl *repl, struct repli_stream_session *delivery, int rc);
     struct base_uuid source;
     enum state state;
-    bool closed, storing, is_open; /* is_open: the source has an open export */
-    int rc;                        /* reason for `CLEANING_UP`; OK if the table will be restarted */
-    unsigned tries;                /* failures since the last piece was written */
-    unsigned begun;                /* restarts of the current table */
-    struct base_uuid table_id;     /* current table; those with smaller IDs are done */
-    bool in_table;
-    uint64_t epoch; /* epoch of the OPEN request */
-    struct repl_stream stream;
+    /* `storing`: a store operation is pending. `is_open`: the source has an open export. */
+    bool closed, storing, is_open;
+    int rc;                    /* reason for `CLEANING_UP`; OK if the table will be restarted */
+    unsigned tries;            /* failures since the last piece was written */
+    unsigned begun;            /* restarts of the current table */
+    struct base_uuid table_id; /* current table; those with smaller IDs are done */
+    bool in_table;             /* the table `table_id` is not finished yet */
+    uint64_t epoch;            /* epoch of the OPEN request */
+    struct repl_stream stream; /* progress, for status output */
     struct repli_call call;
     struct repli_timer timer;
     struct repl_store_op op;
     struct repl_blocks blocks;
-    uint64_t export, import;
+    uint64_t export, import; /* IDs of the source's export and the local import (0 if none) */
     /* The position of the next piece to request, the piece being written, and the piece that waits
      * to be written. */
     struct base_buf place, piece, arrived;
     bool has_arrived, all_arrived;
-    struct base_buf body;
+    struct base_buf body;    /* the encoded request */
     struct base_buf skipped; /* table IDs */
     size_t span_count;
     struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
@@ -133,6 +135,7 @@ static void submit(struct repli_stream_session *d, enum repl_blocks_step step)
         finish_store_op(d);
 }
 
+/* Reports `rc` to the `ended` callback and frees the session. */
 static void end(struct repli_stream_session *d, int rc)
 {
     unlink_session(d);
@@ -164,6 +167,7 @@ static void finish_cleanup(struct repli_stream_session *d)
     repli_timer_arm_after(d->repl, &d->timer, d->rc == BASE_OK ? RETRY_NS << doubled : 0);
 }
 
+/* Discards the partial import, if there is one, and then calls finish_cleanup(). */
 static void clean(struct repli_stream_session *d)
 {
     d->state = CLEANING_UP;
@@ -175,6 +179,8 @@ static void clean(struct repli_stream_session *d)
         finish_cleanup(d);
 }
 
+/* Abandons the current attempt at the table. The table is restarted, unless the attempts are used
+ * up or the source's version is incompatible (invariant 2). */
 static void fail(struct repli_stream_session *d, int rc, const char *text)
 {
     base_trace(d->repl->ports.log, "streaming of keyspace %.*s: %s: %s", (int)d->keyspace_len,
@@ -298,6 +304,8 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
         submit(d, REPL_BLOCKS_IMPORT);
 }
 
+/* Decodes a response to READ: the piece, the next position, and that position's length (le32). An
+ * empty position marks the last piece. */
 static void piece_arrived(struct repli_stream_session *d, struct base_slice body)
 {
     uint32_t len = body.len >= 4 ? base_get_le32(body.data + body.len - 4) : 0;

@@ -1,12 +1,13 @@
 /* Sending side of a stream session. It serves whole SSTable blocks to the new owners of ranges
- * (BLOCKS in docs/formats/messages.md).
+ * (BLOCKS in docs/formats/messages.md). OPEN creates an export, which retains the files of a
+ * table's token ranges, and each READ returns one piece of it.
  *
  * Invariants:
  *  1. An export contains every write accepted before the last ownership change. OPEN waits for
  *     those writes, and fails if ownership changes while the store is opening the export.
  *  2. Only the files are retained for a receiver. Each piece is read on request, and is requested
  *     after the previous one has arrived. An export that is idle for IDLE_NS is closed.
- *  3. Pieces and the pages of row copies share the limit `stream_bytes_s`. */
+ *  3. Pieces and the pages of row-by-row streaming share the limit `stream_bytes_s`. */
 #include "base/clock.h"
 #include "base/row/read.h"
 #include "replication/read/read.h"
@@ -25,7 +26,7 @@
 /* An export that is open in the store for one receiver. */
 struct handout {
     struct handout *next;
-    uint64_t number, used_ns;
+    uint64_t number, used_ns; /* the store's ID for the export; the time of its last use */
     struct repl_stream stream;
 };
 /* One request and its store operation. */
@@ -35,8 +36,8 @@ struct task {
     struct repl_store_op op;
     struct repl_blocks blocks;
     struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
-    uint64_t fence;
-    struct base_buf body, next; /* `body` is the body of the reply */
+    uint64_t fence;             /* the last epoch that changed ownership, when the task began */
+    struct base_buf body, next; /* the reply's body; the position of the next piece */
 };
 struct repli_blocks_out {
     struct handout *handouts;
@@ -88,6 +89,7 @@ static void task_submit(struct task *task)
         finish_task(task);
 }
 
+/* Returns the list link that points to the export with this ID, or the final NULL link. */
 static struct handout **find(struct repl *repl, uint64_t number)
 {
     struct handout **at = &repl->streaming->out->handouts;
@@ -237,6 +239,7 @@ static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
     return repl->is_abstaining && !repl->decisions->may_read(repl, &cmd);
 }
 
+/* Checks that this node can serve an OPEN request. Returns OK, STALE, BUSY, OVERLOADED or NOMEM. */
 static int admit(struct repl *repl, struct task *task, const struct repli_blocks_request *request,
                  struct base_err *err)
 {
@@ -306,6 +309,8 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
     task_submit(task);
 }
 
+/* Returns whether the request must wait: OPEN for the writes and Paxos rounds from before the last
+ * ownership change, and READ for the throttle. */
 static bool is_early(struct repl *repl, const struct repli_blocks_request *request)
 {
     return request->kind == REPLI_BLOCKS_OPEN
@@ -327,6 +332,7 @@ static void retry_held_requests(struct repl *repl, struct repli_timer *timer)
     }
 }
 
+/* Queues a request that must wait, and schedules its retry. */
 static void hold(struct repl *repl, struct repl_inbound *in)
 {
     struct repli_blocks_out *out = repl->streaming->out;

@@ -44,6 +44,8 @@ static bool majority_has_epoch(const struct repl *repl, const struct ring_move *
     return known > all / 2;
 }
 
+/* Returns whether a majority of the previous owners knows of the move, both overall and in each
+ * data centre. */
 static bool can_finalize(const struct repl *repl, const struct ring_move *move)
 {
     bool known = majority_has_epoch(repl, move, NULL);
@@ -52,6 +54,7 @@ static bool can_finalize(const struct repl *repl, const struct ring_move *move)
     return known;
 }
 
+/* Returns whether all new owners have the range's data and the move changes its replicas. */
 static bool has_arrived(const struct ring_move *move)
 {
     return move->lacking.count == 0 && (move->from.count != move->to.count ||
@@ -80,6 +83,7 @@ static void echoed(struct repl *repl, struct repli_call *call, int rc,
         repli_timer_arm_after(repl, &repl->streaming->finalize_timer, 0);
 }
 
+/* Sends an ECHO to a live member, at most once per ECHO_NS. */
 static void send_echo(struct repl *repl, uint16_t member)
 {
     struct repli_echo *echoes = repl->streaming->echoes, *free_one = NULL;
@@ -138,6 +142,7 @@ static int compare_spans(const void *a, const void *b)
     return order ? order : (x->after > y->after) - (x->after < y->after);
 }
 
+/* Proposes FINALIZED for the ranges that are ready, or checks again later with a growing delay. */
 static void finalize_ranges(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;

@@ -48,6 +48,13 @@
 
 enum state { WAITS, STREAMS_BLOCKS, READS, WRITES, SYNCS, READS_RECORDS, READY };
 
+/* The transfer of one token range of one keyspace. Its `state` is one of:
+ *  - `WAITS`: queued until fewer than ACTIVE_MAX transfers are running.
+ *  - `STREAMS_BLOCKS`: part of a stream session.
+ *  - `READS`, `WRITES`: reading a page of rows from the replicas; writing to the local store.
+ *  - `SYNCS`: making the rows durable.
+ *  - `READS_RECORDS`: fetching the records of completed Paxos rounds.
+ *  - `READY`: complete, and waiting to be announced in the metadata log. */
 struct repli_copy {
     struct repli_copy *next;
     enum state state;
@@ -60,11 +67,14 @@ struct repli_copy {
     struct base_uuid source;
     struct base_uuid *tables; /* owned: the tables that the session skipped, or NULL */
     uint64_t paused_ns;       /* when it was last requeued; 0 if never */
-    struct repl_fence fence;  /* the fence that `op` raises */
+    /* The fence that `op` creates. A fence is the store's record of a range in which this replica
+     * may lack data. Healing (replication/repair/heal.c) refetches the range and removes the
+     * fence. */
+    struct repl_fence fence;
     struct repli_keyspace_scan scan;
     struct repl_store_op op;
-    struct base_buf group;
-    bool has_rows; /* only the Paxos records are missing */
+    struct base_buf group; /* the mutations being written */
+    bool has_rows;         /* only the Paxos records are missing */
     struct {
         struct repli_call call;
         struct repli_timer next;
@@ -127,6 +137,8 @@ static void copy_retry(struct repli_copy *copy, int rc, const char *text)
     repli_keyspace_scan_retry(&copy->scan, rc, text);
 }
 
+/* Schedules the READY proposal: at once if all copies are ready, and otherwise after
+ * ANNOUNCE_DELAY_NS. */
 static void schedule_announcement(struct repl *repl)
 {
     struct repli_streaming *subsystem = repl->streaming;
@@ -272,6 +284,7 @@ static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy
         other->warned |= base_slice_equal(other->scan.keyspace, scan->keyspace);
 }
 
+/* Applies the page that has been read to the local store. */
 static void write_page(struct repli_keyspace_scan *scan)
 {
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
@@ -322,6 +335,8 @@ static bool can_continue(const struct repl *repl, const struct repli_copy *copy,
     return source >= 0 && base_uuid_equal(repl->ring->members[source].host_id, copy->source);
 }
 
+/* Configures the read of a table: from one replica if that has all the data and is alive, and
+ * otherwise at EACH_QUORUM (ONE for a diagnostic keyspace). */
 static void prepare(struct repli_keyspace_scan *scan)
 {
     struct repl *repl = scan->repl;
@@ -343,6 +358,7 @@ static void prepare(struct repli_keyspace_scan *scan)
 
 /* Failures. */
 
+/* Resumes the scan after the tokens that copy_fence() has fenced. */
 static void end_fencing(struct repl_store_op *op)
 {
     struct repli_copy *copy = op->ctx;
@@ -484,6 +500,7 @@ static bool start_stream_session(struct repl *repl, struct repli_copy *first)
 
 /* Records of completed Paxos rounds. */
 
+/* Returns whether the member's Paxos records have all been fetched, or the member is this node. */
 static bool has_records_of(const struct repl *repl, const struct repli_copy *copy, uint16_t member)
 {
     const struct base_uuid host_id = repl->ring->members[member].host_id;
@@ -524,6 +541,8 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     return placement != NULL;
 }
 
+/* Requests the next page of Paxos records from a live previous owner. If none is left, makes the
+ * copy ready, or requeues it if the records are insufficient. */
 static void request_records(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_copy *copy = BASE_CONTAINER(timer, struct repli_copy, records.next);
@@ -575,6 +594,8 @@ static void finish_records_page(struct repl_store_op *op)
     }
 }
 
+/* Decodes a page of Paxos records, which starts with the last token that it covers, and writes it
+ * to the store. */
 static void take_records(struct repl *repl, struct repli_call *call, int rc,
                          const struct base_message *reply)
 {
@@ -616,6 +637,7 @@ static struct repli_copy *find_next(const struct repli_streaming *subsystem)
     return next;
 }
 
+/* Starts waiting copies until ACTIVE_MAX transfers are running. */
 static void begin_fired(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;
@@ -806,6 +828,7 @@ static size_t collect_ready(const struct repl *repl, struct ring_span *spans)
     return count;
 }
 
+/* Proposes READY for the ranges that may be announced now. */
 static void announce_ready(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;

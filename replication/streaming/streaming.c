@@ -1,4 +1,5 @@
-/* Streaming as a part of replication/: README.md says how a range moves. */
+/* Lifecycle, rate limit and statistics of the streaming subsystem. README.md describes how a range
+ * moves. */
 #include "replication/streaming/streaming.h"
 #include "replication/replication.h"
 #include "replication/streaming/streaming_private.h"

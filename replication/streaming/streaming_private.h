@@ -14,24 +14,28 @@ struct repli_copy;
 struct repli_stream_session;
 
 #define REPLI_ECHOES_MAX 32
+/* An ECHO request, which checks that a previous owner of a range has reached this node's epoch. */
 struct repli_echo {
     struct repli_call call;
     uint64_t sent_ns;
 };
+/* The state of the streaming subsystem. A copy is the transfer of one token range of one keyspace
+ * to this node. */
 struct repli_streaming {
-    struct repli_copy *copies; /* sorted by keyspace and token; disjoint */
-    size_t active;             /* running copies and stream sessions */
-    struct ring_state *ring;   /* the snapshot that the copies are based on */
-    struct repli_stream_session *deliveries;
-    struct repli_blocks_out *out;
+    struct repli_copy *copies;               /* sorted by keyspace and token; disjoint */
+    size_t active;                           /* running copies and stream sessions */
+    struct ring_state *ring;                 /* the snapshot that the copies are based on */
+    struct repli_stream_session *deliveries; /* incoming stream sessions */
+    struct repli_blocks_out *out;            /* the sending side */
+    /* These start waiting copies and propose READY, respectively. */
     struct repli_timer begin, announce_timer;
     struct repli_topology ready;       /* the READY proposal for the copied ranges */
     struct repli_timer finalize_timer; /* checks for ranges that can be finalized */
-    uint64_t waited_ns;
-    struct repli_topology finalized;
+    uint64_t waited_ns;                /* time spent waiting to finalize in this epoch */
+    struct repli_topology finalized;   /* the FINALIZED proposal */
     struct repli_echo echoes[REPLI_ECHOES_MAX];
     struct repli_timer decommission_timer;
-    struct repli_topology gone;
+    struct repli_topology gone; /* the proposal that removes this node from the ring */
     struct repl_streaming_stats stats;
 };
 

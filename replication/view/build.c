@@ -31,7 +31,9 @@
 #define SOON_NS (UINT64_C(10) * 1000000u)
 #define SAVE_NS (UINT64_C(5000) * 1000000u)
 
-struct view_state { /* build state of a view, which may have been dropped */
+/* The build state of a view, which may have been dropped. `saved` means that `progress` needs no
+ * saving, and `reported` that the view_built port has received its status. */
+struct view_state {
     struct view_state *next;
     struct base_uuid id;
     struct repl_view_progress progress;
@@ -44,18 +46,18 @@ struct repli_view_build {
     struct repl *repl;
     struct repli_timer timer;
     struct view_state *states;
-    bool loaded, busy;
-    uint64_t saved_ns;
+    bool loaded, busy; /* the saved progress has been read; an operation is in flight */
+    uint64_t saved_ns; /* when progress was last saved */
     /* The token range being built. */
     struct view_state *current; /* its view, or NULL if there is no current range */
     int64_t after, upto;
     struct base_view_scan scan;
-    bool end;
+    bool end; /* the scan has reached the end of the range */
     /* The current page. */
     struct base_schema *schema;
     struct base_read cmd;
     struct base_view_writer writer;
-    struct base_buf out;
+    struct base_buf out; /* the mutations to write: view rows or progress */
 };
 
 static void schedule_step(struct repl *repl, uint64_t after_ns)
@@ -99,6 +101,7 @@ static void op_init(struct repli_view_build *b, enum repl_store_kind kind,
 
 /* Loading saved progress. */
 
+/* Moves one view's saved progress into its state, leaving *progress empty. */
 static int take_progress(void *ctx, struct base_uuid view_id, struct repl_view_progress *progress)
 {
     struct view_state *state = find_view_state(ctx, view_id, true);
@@ -189,6 +192,7 @@ static void save_progress(struct repl *repl, struct view_state *state, bool is_d
 
 /* Building one page. */
 
+/* Records the progress of a page if it was `written`, and schedules the next step. */
 static void finish_page(struct repl *repl, bool written)
 {
     struct repli_view_build *b = repl->view_build;
@@ -220,6 +224,7 @@ static void page_written(struct repl_write *write)
     finish_page(b->repl, write->outcome.rc == BASE_OK);
 }
 
+/* Sends the view rows that were generated from a page to the view's replicas. */
 static void page_read(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;

@@ -121,6 +121,7 @@ int repl_view_progress_delete(struct base_buf *out, struct base_uuid view_id, in
     return rc;
 }
 
+/* Decodes a row's value. Returns false if it is malformed or memory runs out. */
 static bool read_value(struct base_slice value, struct repl_view_progress *out)
 {
     struct base_reader in = base_reader(value);

@@ -46,6 +46,7 @@ struct queue_entry {
 struct write_queue {
     struct queue_entry *first, *last; /* `last` is valid only if `first` is not NULL */
 };
+/* A write to tables with views, from its interception until it is stored. */
 struct view_write {
     struct repl_store_op store_op; /* used for the reads, then for the write */
     struct repl_store_op *outer;   /* the original write */
@@ -53,18 +54,20 @@ struct view_write {
     struct view_write *next_ready;
     struct base_arena arena;
     struct base_schema *schema; /* keeps the table definitions alive */
+    /* the base partitions that it changes, and the one being read */
     struct base_view_partition *partitions, *at;
     struct queue_entry *queue_entries; /* one entry for each queue that it is in */
     size_t queue_entry_count;
-    size_t ahead; /* queues in which another write precedes it */
-    bool writing;
+    size_t ahead;                     /* queues in which another write precedes it */
+    bool writing;                     /* the reads are done and the write has started */
     size_t local_count, local_offset; /* count and offset of the local view mutations in `group` */
     struct base_read cmd;
     struct base_view_writer updates;
+    /* the encoded view updates; the commit log group to write */
     struct base_buf updates_bytes, group;
     struct repli_deferred *batchlog_entry;
-    uint8_t head[REPLI_BATCH_HEAD];
-    int64_t deferred_us; /* from repli_date_view_updates */
+    uint8_t head[REPLI_BATCH_HEAD]; /* the batchlog entry's id and creation time */
+    int64_t deferred_us;            /* time from which the updates' age counts, or 0 for now */
 };
 /* View updates that are being sent to the view's replicas. */
 struct delivery {
@@ -79,8 +82,8 @@ struct delivery {
 };
 struct repli_view_writes {
     struct write_queue queues[SLOTS];
-    struct view_write *ready, **ready_end; /* queued writes that may now run */
-    size_t count;
+    struct view_write *ready, **ready_end;         /* queued writes that may now run */
+    size_t count;                                  /* writes that are queued or running */
     struct delivery *deliveries, **deliveries_end; /* not yet started */
     struct repli_timer timer;
 };
@@ -156,6 +159,8 @@ static void deliver_next(struct repl *repl, struct repli_timer *timer)
         repli_write_replay(repl, &d->write, d->deferred_us);
 }
 
+/* Queues the view updates for sending if this node is the first live base replica (invariant 5).
+ * Takes over w->updates_bytes. */
 static void deliver(struct repl *repl, struct view_write *w)
 {
     struct repli_view_writes *views = repl->view_writes;
@@ -199,6 +204,8 @@ static int find_updates(struct repl_store_op *op, struct base_source *source, st
     return base_view_update(&w->updates, base_buf_view(&w->at->mutations), source, err);
 }
 
+/* Starts reading the existing rows of the current base partition, from which find_updates()
+ * computes the view updates. */
 static enum repl_progress read_partition(struct repl *repl, struct view_write *w)
 {
     struct base_view_partition *partition = w->at;
@@ -257,6 +264,7 @@ static int put_local_updates(struct repl *repl, struct view_write *w)
     return rc;
 }
 
+/* Submits `group` to the store in place of the original write, bypassing view maintenance. */
 static enum repl_progress submit_group(struct repl *repl, struct view_write *w,
                                        struct base_slice group)
 {
@@ -272,6 +280,7 @@ static enum repl_progress submit_group(struct repl *repl, struct view_write *w,
     return repli_store_submit(repl, &w->store_op);
 }
 
+/* Writes the batchlog entry, the base mutations and the local view updates as one group. */
 static enum repl_progress write_all(struct repl *repl, struct view_write *w)
 {
     w->writing = true;
@@ -353,6 +362,8 @@ static int join_queues(struct repli_view_writes *views, struct view_write *w)
     return BASE_OK;
 }
 
+/* Removes the write from its queues, and moves the writes that it no longer blocks to the ready
+ * list. */
 static void leave_queues(struct repli_view_writes *views, struct view_write *w)
 {
     for (size_t i = 0; i < w->queue_entry_count; i++) {
@@ -376,8 +387,8 @@ static void finish_write(struct repl *repl, struct view_write *w)
     w->outer->rc = rc;
     if (rc != BASE_OK)
         w->outer->err = w->store_op.err;
-    /* The old rows are fenced. CORRUPT would mean that the write is bad; this error makes the
-     * sender keep it as a hint. */
+    /* The existing rows could not be read because of local corruption. CORRUPT would mean that the
+     * write is bad; this error makes the sender keep it as a hint. */
     if (rc == BASE_E_CORRUPT && !w->writing)
         w->outer->rc = w->outer->err.code = BASE_E_UNAVAILABLE;
     if (w->batchlog_entry && w->local_count == w->updates.count &&

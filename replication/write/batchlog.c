@@ -103,8 +103,8 @@ struct put_op {
     struct repl *repl;
     struct base_buf group;
     struct repli_deferred *kept;
-    struct repl_inbound *in; /* the peer's request, or NULL */
-    size_t admitted;
+    struct repl_inbound *in;               /* the peer's request, or NULL */
+    size_t admitted;                       /* admission cost to release; 0 for a local batch */
     struct repli_batch_endpoint *endpoint; /* the local batch's endpoint, or NULL */
 };
 
@@ -124,6 +124,7 @@ static void put_op_free(struct put_op *op)
     free(op);
 }
 
+/* Initializes `store_op` as a commit log write of `count` mutations. Does not submit it. */
 static void store_write(const struct repl *repl, struct repl_store_op *store_op,
                         struct base_slice group, size_t count,
                         void (*done)(struct repl_store_op *op))
@@ -256,6 +257,7 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
     return rc;
 }
 
+/* Returns whether a store write that failed with `rc` may have taken effect nevertheless. */
 static bool may_be_stored(int rc)
 {
     return rc == BASE_E_IO || rc == BASE_E_INTERNAL;
@@ -487,6 +489,8 @@ static int collect_ids(struct repl_store_op *store_op, struct base_source *sourc
     return rc;
 }
 
+/* Adds the ids that the scan found to the index and schedules their replay, or retries the scan
+ * later. Frees `scan`. */
 static void scanned(struct repl *repl, struct scan_op *scan)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
@@ -540,8 +544,9 @@ static void scan(struct repl *repl, struct repli_timer *timer)
         scanned(repl, op);
 }
 
-/* The lost block may have held the tombstones of finished batches, whose rows are then visible
- * again. The scan that finds them is repeated until the fence is cleared. */
+/* Rescans the table while it has a fence, that is, a range in which corruption has lost data. The
+ * lost block may have held the tombstones of finished batches, whose rows are then visible
+ * again. */
 static void batchlog_on_fences(struct repl *repl)
 {
     if (repli_table_has_fence(repl, repl_batches_table_id))

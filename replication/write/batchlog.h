@@ -46,8 +46,8 @@ void repli_batchlog_applied(struct repl *repl, struct repli_deferred *kept);
 /* Returns true if the entry is stored, was marked by repli_batchlog_applied(), and ownership has
  * not changed since. */
 bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN]);
-/* Works like repli_batchlog_record(), but appends only the entry and does not stamp the mutations
- * with an epoch. No entry with this id may exist yet. */
+/* Works like repli_batchlog_record(), but appends only the entry and does not record an epoch in
+ * the mutations. No entry with this id may exist yet. */
 BASE_MUST int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD],
                                  size_t mutation_count, struct base_slice mutations,
                                  struct base_buf *group, struct repli_deferred **out);

@@ -14,19 +14,21 @@ struct repli_deferred {
     struct base_hash_entry by_id;
     TAILQ_ENTRY(repli_deferred) replay_link;
     uint8_t id[REPLI_BATCH_ID_LEN];
-    uint64_t due_ns;
+    uint64_t due_ns;        /* when it is replayed */
     uint64_t applied_epoch; /* epoch at which its mutations were written together with it, or 0 */
     bool listed;            /* it is in the replay list */
     bool stored;            /* the row is in the store */
     bool done;              /* BATCH_DONE has arrived; the entry is to be deleted */
     bool busy;              /* a store operation or a replay is in progress */
+    /* in the list of entries that are being deleted together */
     struct repli_deferred *next_deleted;
 };
 struct repli_batchlog {
-    struct base_hash_table entries;
+    struct base_hash_table entries;           /* all entries, by id */
     TAILQ_HEAD(, repli_deferred) replay_list; /* ascending by due_ns */
-    unsigned replays;
-    bool scanned;
+    unsigned replays;                         /* replays in progress */
+    bool scanned;                             /* the last scan of the table succeeded */
+    /* These start the next replay and the next scan, respectively. */
     struct repli_timer timer, scan_timer;
 };
 

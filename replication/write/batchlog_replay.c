@@ -83,6 +83,8 @@ static int read_row(struct repl_store_op *store_op, struct base_source *source,
     return rc;
 }
 
+/* Frees the replay. Deletes the entry if it was delivered or BATCH_DONE has arrived, and otherwise
+ * schedules another replay. */
 static void replay_ended(struct repl *repl, struct replay_op *op, bool delivered)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
@@ -136,6 +138,8 @@ static int filter_mutations(struct repl *repl, struct replay_op *op, size_t *cou
     return rc;
 }
 
+/* Writes the entry's valid mutations to their replicas, or ends the replay if there is nothing to
+ * write. */
 static void row_was_read(struct repl *repl, struct replay_op *op)
 {
     size_t count = 0;

@@ -40,7 +40,8 @@ static void op_timed_out(struct repl *repl, struct repli_timer *timer);
 static void op_release(struct repl *repl, struct repli_write_op *op);
 static void arm_drain_timer(struct repl *repl);
 
-/* Op allocation. */
+/* Op allocation. An op is the coordinator's state for one write. It has a unit (replica batch) for
+ * each group of mutations with the same replicas, and each unit has a slot for each replica. */
 
 static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write, size_t cost)
 {
@@ -195,6 +196,8 @@ static void op_timed_out(struct repl *repl, struct repli_timer *timer)
 
 /* Hints. */
 
+/* Records whether the slot's hint was stored. At consistency level ANY, a stored hint counts as an
+ * acknowledgment. */
 static void hint_done(struct repl *repl, void *ctx, int rc)
 {
     struct repli_slot *slot = ctx;
@@ -217,6 +220,7 @@ static void hint_done(struct repl *repl, void *ctx, int rc)
     op_release(repl, op);
 }
 
+/* Returns the index of the slot's replica in the current ring, or -1 if it has left. */
 static int slot_member(const struct repl *repl, const struct repli_slot *slot)
 {
     return slot->unit->op->epoch == repl_epoch(repl) ? slot->member
@@ -273,6 +277,8 @@ static void mark_batch_logged(struct repl *repl, struct repli_replica_batch *uni
     }
 }
 
+/* Records the replica's final state, stores a hint unless it acknowledged, and answers the write if
+ * that decides it. Releases the slot's reference to the op. */
 static void slot_ended(struct repl *repl, struct repli_slot *slot, enum repli_slot_state state)
 {
     struct repli_replica_batch *unit = slot->unit;
@@ -295,6 +301,7 @@ static void slot_ended(struct repl *repl, struct repli_slot *slot, enum repli_sl
     op_release(repl, op);
 }
 
+/* Records a replica's error in the slot, and its text in the op if it is the first. */
 static void note_failure(const struct repl *repl, struct repli_slot *slot, int rc,
                          struct base_slice text)
 {
@@ -511,6 +518,8 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
 
 /* Logged batches. */
 
+/* Continues a logged batch after the write to its batchlog endpoints has ended: sends the
+ * mutations, waits for replanning, or fails. */
 static void log_ended(struct repl *repl, struct repli_write_op *op)
 {
     int rc = op->batch->rc;
@@ -600,6 +609,8 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
     write->done(write);
 }
 
+/* The kind of a write: a client's, an internal one (repli_write_deliver_or_hint()), or a counter
+ * write that this node leads (repli_write_lead()). */
 enum origin { BY_CLIENT, BY_NODE, BY_LEADER };
 
 /* Admits, plans and sends a write. `deadline_ns` is the original deadline of a replanned write, or
@@ -711,6 +722,8 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     start_write(repl, write, origin, deadline_ns, deferred_us);
 }
 
+/* Replans the outdated ops for which a newer epoch has arrived, and the delayed ops once writes are
+ * allowed. */
 static void replan_fired(struct repl *repl, struct repli_timer *timer)
 {
     const bool allows_writes = repli_gossip_allows_writes(repl);

@@ -29,13 +29,16 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
         return base_mutation_is_truncated(m, table->truncated_epoch);
     if (table->truncated_epoch) /* it was deferred before the upgrade that this TRUNCATE followed */
         return true;
-    /* Until all members support stamps, the timestamps of the cells are the only evidence. */
+    /* Until all members record epochs in mutations, the timestamps of the cells are the only
+     * evidence. */
     int64_t oldest, newest;
     return table->truncated_us != INT64_MIN && base_mutation_times(m, &oldest, &newest) &&
            /* a corrupt mutation is left for its receiver to report */
            newest <= table->truncated_us;
 }
 
+/* Returns whether a mutation that was deferred at `created_us` is still valid: its table exists,
+ * was not truncated since, and cannot have purged tombstones that shadow it. */
 static bool may_be_written(struct repl *repl, const struct base_mutation *m, int64_t created_us,
                            int64_t now_s)
 {
@@ -76,8 +79,9 @@ bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t
     return count == write->spec.mutation_count && !repl->is_too_old;
 }
 
-/* Returns whether a majority of the members are up and none of them is ahead of this node. If the
- * purge horizon had passed this node's data, one of them would have made that known. */
+/* Returns whether a majority of the members are up and none of them is ahead of this node. If
+ * tombstones newer than this node's data could have been purged, one of them would have made that
+ * known. */
 static bool is_confirmed_current(struct repl *repl)
 {
     const struct ring_state *ring = repl->ring;

@@ -48,12 +48,14 @@ struct repli_hint_pass {
     struct base_buf page;  /* (ckey bytes, value bytes)* */
     bool more;             /* another page follows */
     struct base_reader at; /* read position in `page` */
-    /* The current step, which delivers consecutive hints of the page. */
+    /* The current step, which delivers consecutive hints of the page. `send` holds the mutations
+     * for the host, and `rewrite` those for all current replicas. */
     struct base_buf send, rewrite;
     size_t rewrite_count;
     int64_t rewrite_deferred_us; /* when the oldest mutation in `rewrite` was first deferred */
+    /* the step's hints, their size, and how many of them are sent */
     uint64_t step_hints, step_bytes, step_sent;
-    int64_t step_upto_us;
+    int64_t step_upto_us; /* creation time of the step's last hint */
     struct repli_call call;
     struct repl_write write;
     unsigned in_flight; /* the step's pending message and write: 0 to 2 */
@@ -62,6 +64,7 @@ struct repli_hint_pass {
     uint64_t done_hints, done_bytes; /* completed, but in the host's totals until deleted */
     /* Creation times of the last hint completed and the last one deleted, or INT64_MIN. */
     int64_t done_upto_us, deleted_upto_us;
+    /* If `read_next` is set, the timer reads the next page instead of taking a step. */
     bool failed, read_next;
     struct base_buf deletion;
     struct repli_timer timer; /* for the throttle, and between pages */
@@ -123,6 +126,8 @@ static void dispatch_waiting(struct repl *repl)
             repli_hint_dispatch(repl, host);
 }
 
+/* Frees the pass, schedules another if it failed or hints remain, and starts the passes of waiting
+ * hosts. */
 static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
 {
     struct repli_hint_host *host = pass->host;
@@ -145,6 +150,7 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
 
 /* Deleting delivered hints. */
 
+/* Encodes in `out` a range tombstone for the host's hints created up to and including `upto_us`. */
 static int put_deletion(struct repl *repl, struct repli_hint_host *host, int64_t upto_us,
                         struct base_buf *out)
 {
@@ -298,6 +304,7 @@ static bool collect_step(struct repl *repl, struct repli_hint_pass *pass, int *r
     return pass->step_hints > 0;
 }
 
+/* Adds the step's hints to those that the pass has completed. */
 static void step_done(struct repl *repl, struct repli_hint_pass *pass)
 {
     pass->done_upto_us = pass->step_upto_us;
@@ -306,6 +313,8 @@ static void step_done(struct repl *repl, struct repli_hint_pass *pass)
     repl->stats.hints_dispatched += pass->step_sent;
 }
 
+/* Records the result of the step's message or write. After the last of them, continues or fails the
+ * pass. */
 static void step_ended(struct repl *repl, struct repli_hint_pass *pass, int rc)
 {
     BASE_ASSERT(pass->in_flight > 0);

@@ -32,14 +32,15 @@
 /* What happens to a hint that the local store rejects. */
 enum on_refusal { ON_REFUSAL_FAIL, ON_REFUSAL_FORWARD };
 
+/* The write of one hint to the local store. */
 struct repli_hint_put {
     struct repl_store_op store_op;
     struct repl *repl;
     struct repli_hint_host *host;
     struct repli_hint_put *next;
-    bool ended;
+    bool ended; /* complete, but still listed behind an earlier write */
     int64_t created_us, expiry_s;
-    size_t size;
+    size_t size; /* bytes that it counts towards hints_size_max */
     struct base_buf group;
     struct base_buf mutations; /* a copy for ON_REFUSAL_FORWARD, and otherwise empty */
     size_t mutation_count;
@@ -48,6 +49,7 @@ struct repli_hint_put {
     void *ctx;
 };
 
+/* Asks another member to store a hint for `host_id`. `done` is called only if this returns OK. */
 static int forward_hint(struct repl *repl, struct base_uuid host_id, int64_t deferred_us,
                         struct base_slice mutations, size_t mutation_count,
                         void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);
@@ -75,6 +77,8 @@ static void host_timer_fired(struct repl *repl, struct repli_timer *timer)
     repli_hint_dispatch(repl, BASE_CONTAINER(timer, struct repli_hint_host, timer));
 }
 
+/* Returns the state for a target host, creating it if necessary. Returns NULL if memory runs
+ * out. */
 static struct repli_hint_host *host_get(struct repl *repl, struct base_uuid host_id)
 {
     struct repli_hint_host *host = repli_hint_host_find(repl, host_id);
@@ -116,6 +120,7 @@ void repli_hint_subtract(struct repl *repl, struct repli_hint_host *host, uint64
         host->expiry_s = INT64_MAX;
 }
 
+/* Adds stored hints to the host's totals. `expiry_s` is the earliest of their expiry times. */
 static void host_add(struct repl *repl, struct repli_hint_host *host, uint64_t count,
                      uint64_t bytes, int64_t expiry_s)
 {
@@ -192,6 +197,8 @@ static void free_completed_puts(struct repl *repl, struct repli_hint_host *host)
     }
 }
 
+/* Counts the hint if it was stored, and otherwise forwards it if that was requested. Calls `done`
+ * unless the hint was forwarded. */
 static void put_ended(struct repl *repl, struct repli_hint_put *put)
 {
     struct repli_hint_host *host = put->host;
@@ -225,6 +232,7 @@ static void put_stored(struct repl_store_op *op)
     put_ended(put->repl, put);
 }
 
+/* Encodes the hint's row in put->group and adds its size to pending_bytes, even on failure. */
 static int put_encode(struct repl *repl, struct repli_hint_put *put, struct base_slice mutations,
                       size_t mutation_count, int64_t deferred_us, int32_t ttl)
 {
@@ -265,6 +273,7 @@ static int check_put(struct repl *repl, struct base_slice mutations, size_t muta
                : BASE_OK;
 }
 
+/* Starts writing a hint to the local store. `done` is called only if this returns OK. */
 static int put_start(struct repl *repl, struct base_uuid host_id, int64_t deferred_us,
                      struct base_slice mutations, size_t mutation_count, enum on_refusal on_refusal,
                      void (*done)(struct repl *repl, void *ctx, int rc), void *ctx)
@@ -436,6 +445,8 @@ static int forward_hint(struct repl *repl, struct base_uuid host_id, int64_t def
     return BASE_OK;
 }
 
+/* Records `epoch` in the mutations and stores them as a hint. A coordinator-only or leaving node
+ * forwards the hint instead. All results go to `done`. */
 static void store_or_forward_hint(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
                                   int64_t deferred_us, struct base_slice mutations,
                                   size_t mutation_count, enum on_refusal on_refusal,
@@ -573,6 +584,8 @@ struct count_op {
     size_t host_count, host_cap;
 };
 
+/* Adds a zeroed total for the host whose partition key is `pkey`. Sets *out to it, or to NULL if
+ * the key is invalid. */
 static int counted_add(struct count_op *c, struct base_slice pkey, struct counted **out)
 {
     struct base_buf id;
@@ -624,6 +637,8 @@ static int count_rows(struct repl_store_op *op, struct base_source *source, stru
     }
 }
 
+/* Applies the result of a count to the hosts' totals and starts delivery. Retries a failed count of
+ * all hosts later. Frees `c`. */
 static void count_end(struct repl *repl, struct count_op *c)
 {
     struct repli_hint_host *host = c->host;
@@ -668,6 +683,7 @@ static void count_done(struct repl_store_op *op)
     count_end(c->repl, c);
 }
 
+/* Starts counting the stored hints of `host`, or of all hosts if it is NULL. */
 static void count_start(struct repl *repl, struct repli_hint_host *host)
 {
     struct count_op *c = calloc(1, sizeof *c);
@@ -723,8 +739,9 @@ static void expiry_check(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm_after(repl, timer, EXPIRY_CHECK_NS);
 }
 
-/* The lost block may have held the tombstone of delivered hints, which are then visible again. The
- * scan that finds them is repeated until the fence is cleared. */
+/* Recounts the hints while their table has a fence, that is, a range in which corruption has lost
+ * data. The lost block may have held the tombstone of delivered hints, which are then visible
+ * again. */
 static void hints_on_fences(struct repl *repl)
 {
     if (repli_table_has_fence(repl, repl_hints_table_id))

@@ -23,6 +23,7 @@ struct repli_forwarded_hint;
 struct repli_hint_put;
 struct repli_hint_pass;
 
+/* The hints for one target host. A pass is one run of delivery over all of them. */
 struct repli_hint_host {
     struct base_hash_entry by_id;
     struct repli_hint_host *next; /* in repli_hints.hosts */
@@ -46,15 +47,17 @@ struct repli_hints {
      * add another, which may reorder the hash table. */
     struct repli_hint_host *hosts;
     struct base_hash_table hosts_by_id;
+    /* hints being sent to another member for storage */
     LIST_HEAD(, repli_forwarded_hint) forwarded;
-    bool scanned, paused;
-    /* The ring's fence epoch, and the time at which this node learned of it (or started). Ownership
-     * may have changed at that time, so older hints are sent to all current replicas. */
+    bool scanned, paused; /* the startup count is complete; delivery is paused */
+    /* The last epoch that changed range ownership, and the time at which this node learned of it
+     * (or started). Older hints may have the wrong target, so they are sent to all current
+     * replicas. */
     uint64_t fence;
     int64_t fence_us;
-    uint64_t pending_bytes; /* size of the hint writes in flight */
-    unsigned passes;
-    uint64_t throttle_until_ns;
+    uint64_t pending_bytes;     /* size of the hint writes in flight */
+    unsigned passes;            /* delivery passes in progress */
+    uint64_t throttle_until_ns; /* no hints are sent before this time */
     struct repli_timer expiry_timer, scan_timer;
 };
 

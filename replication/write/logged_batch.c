@@ -1,6 +1,7 @@
 /* The coordinator side of the batchlog, for a logged batch. Two live members, the batchlog
  * endpoints, store the batch durably before anything is sent to the replicas, and are notified when
- * it is complete. batchlog.c has the endpoint side and the crash argument.
+ * it is complete. batchlog.c has the endpoint side and explains why a batch stays atomic when nodes
+ * crash.
  *
  * Invariants:
  *  1. Each member is tried at most once. An endpoint that certainly did not store the batch is
@@ -18,8 +19,10 @@
 #include <stdlib.h>
 
 #define GATHER_NS (UINT64_C(100) * 1000000u)
-#define IDS_SOON (4096u * REPLI_BATCH_ID_LEN) /* send at once when this many are queued */
-#define IDS_MAX (65536u * REPLI_BATCH_ID_LEN) /* queue limit for an unresponsive endpoint */
+/* Bytes of queued batch ids at which a notification is sent without delay. */
+#define IDS_SOON (4096u * REPLI_BATCH_ID_LEN)
+/* Maximum bytes of queued batch ids, which only an unresponsive endpoint reaches. */
+#define IDS_MAX (65536u * REPLI_BATCH_ID_LEN)
 
 static bool was_tried(const struct repli_batch *batch, struct base_uuid host_id)
 {
@@ -111,6 +114,8 @@ static bool endpoint_start(struct repl *repl, struct repli_batch_endpoint *endpo
     return true;
 }
 
+/* Once all endpoints have a result, sets batch->rc and calls `done` if the caller is waiting for
+ * it. */
 static void batch_progress(struct repl *repl, struct repli_batch *batch)
 {
     if (batch->starting || batch->in_flight > 0)
@@ -196,7 +201,8 @@ void repli_batch_cancel(struct repl *repl, struct repli_batch *batch)
     base_buf_fini(&batch->body);
 }
 
-/* BATCH_DONE notifications. */
+/* The ids of completed batches that are queued for one endpoint, and the BATCH_DONE request in
+ * flight to it. */
 
 struct repli_notification {
     struct repli_call call;
@@ -230,6 +236,8 @@ static void notify_call_done(struct repl *repl, struct repli_call *call, int rc,
         schedule_notifications(repl);
 }
 
+/* Sends the queued ids to the endpoint, unless a request is in flight. Discards them if the
+ * endpoint has left the ring. */
 static void notify_done(struct repl *repl, struct repli_notification *notifications)
 {
     int member = ring_member_find(repl->ring, notifications->host_id);

@@ -1,4 +1,6 @@
-/* The outcome of a write: replica counts, error code and error message. */
+/* The outcome of a write: replica counts, error code and error message. A unit (replica batch) is a
+ * group of mutations with the same replicas. It has a slot for each replica, and a scope for each
+ * set of replicas in which the consistency level must be met. */
 #include "base/consistency.h"
 #include "replication/write/write_private.h"
 

@@ -39,6 +39,8 @@ static int refuse(struct planner *p, int rc, const char *text)
     return base_err_set(&p->outcome->err, rc, "%s", text);
 }
 
+/* Makes the table with this ID the planner's current one, and looks up its placement. Returns OK,
+ * STALE, INVALID or NOMEM. */
 static int find_table(struct planner *p, const struct base_uuid *id)
 {
     if (p->table && base_uuid_equal(p->table_id, *id))
@@ -77,6 +79,7 @@ static bool same_set(const struct ring_set *a, const struct ring_set *b)
     return true;
 }
 
+/* Returns whether two range movements, which may be NULL, have the same old and new replicas. */
 static bool same_sides(const struct ring_move *a, const struct ring_move *b)
 {
     return a == b || (a && b && same_set(&a->from, &b->from) && same_set(&a->to, &b->to));
@@ -113,6 +116,8 @@ static struct repli_replica_batch *new_unit(struct planner *p, const struct ring
     return unit;
 }
 
+/* Returns a unit for the range's replicas that has capacity for `size` more bytes, creating one if
+ * necessary. Returns NULL if memory runs out. */
 static struct repli_replica_batch *find_unit(struct planner *p, const struct ring_range *range,
                                              size_t size)
 {
@@ -164,6 +169,7 @@ static void count_partition(struct planner *p, const struct base_mutation *m)
     }
 }
 
+/* Validates the mutations and appends each to the unit of its replicas. */
 static int sort_mutations(struct planner *p, struct base_slice mutations, size_t mutation_count)
 {
     struct base_reader in = base_reader(mutations);
@@ -204,6 +210,8 @@ static unsigned sides_of(const struct repli_replica_batch *unit, const struct ri
     return move ? 2 : 1;
 }
 
+/* Creates the unit's scopes, the sets of replicas whose acknowledgments are counted together. Each
+ * set from sides_of() has one, or one per data centre if the level counts them separately. */
 static int add_scopes(struct planner *p, struct repli_replica_batch *unit,
                       const struct repli_need *need)
 {
@@ -223,6 +231,8 @@ static int add_scopes(struct planner *p, struct repli_replica_batch *unit,
     return BASE_OK;
 }
 
+/* Returns the index, among the scopes of `side`, of the one that the member's acknowledgment counts
+ * towards, or REPLI_SCOPE_NONE. */
 static uint16_t scope_of(const struct planner *p, const struct repli_replica_batch *unit,
                          const struct repli_need *need, const struct ring_set *side,
                          uint16_t member)
@@ -239,6 +249,7 @@ static uint16_t scope_of(const struct planner *p, const struct repli_replica_bat
     return REPLI_SCOPE_NONE;
 }
 
+/* Creates a slot, the state of the write to one replica, for each member of the write set. */
 static int add_slots(struct planner *p, struct repli_replica_batch *unit,
                      const struct repli_need *need)
 {
@@ -290,6 +301,8 @@ static int check_any(struct planner *p, const struct repli_replica_batch *unit)
                   "max_hint_window, or hint storage is full)");
 }
 
+/* Creates the unit's scopes and slots, and checks that enough replicas are alive for a client's
+ * write. */
 static int add_replicas(struct planner *p, struct repli_replica_batch *unit)
 {
     struct repli_need need;

@@ -31,7 +31,7 @@ struct repli_replica_op {
     struct base_buf own;
     struct repli_deferred *kept; /* the batchlog entry, or NULL */
     bool spans_tables;           /* the group spans several tables */
-    size_t admitted;
+    size_t admitted;             /* admission cost, which is released after the reply */
     struct repli_replica_op *next;
 };
 
@@ -124,7 +124,7 @@ struct validation {
     size_t count;      /* mutations to apply */
     bool skipped;      /* some mutations are obsolete and will be skipped */
     bool spans_tables; /* the mutations span several tables */
-    bool durable;
+    bool durable;      /* some keyspace has durable_writes */
     int rc;
     const char *text;
 };
@@ -136,8 +136,10 @@ static bool refuse(struct validation *out, int rc, const char *text)
     return false;
 }
 
-/* Returns whether the table was dropped, or truncated in a way that the store does not know after a
- * restart, because some member did not support epoch stamps. */
+/* Returns whether the table was dropped, or was truncated after the mutation was accepted. This
+ * checks only a TRUNCATE for which no epoch is recorded because some member did not support that;
+ * the store does not know of one after a restart. `older` means that the message is from an earlier
+ * epoch. */
 static bool is_obsolete(const struct base_table *table, const struct base_mutation *m, bool older)
 {
     return !table || (older && !table->truncated_epoch && repli_is_truncated(table, m));
@@ -239,6 +241,8 @@ static void submit(struct repl *repl, struct repl_inbound *in, struct base_slice
         finish_write(repl, op);
 }
 
+/* Validates and applies the mutations in `body`, and replies. `head` is the header of the batchlog
+ * entry to store with them, or NULL. */
 static void handle(struct repl *repl, struct repl_inbound *in, struct base_slice body,
                    const uint8_t *head)
 {

@@ -22,8 +22,9 @@ void repli_write_lead(struct repl *repl, struct repl_write *write);
  * acknowledged the write or has a stored hint. Replicas that are not eligible for a hint (hint
  * window exceeded, handoff disabled) are ignored if the consistency level is met. */
 void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write);
-/* Returns true if repli_deferred_next() accepts all mutations of the write and this node's data is
- * not older than the purge horizon. An epoch that the node has just learned may have moved the
+/* Returns true if deferred mutations may still be written: repli_deferred_next() finds none of them
+ * obsolete, and this node's data is not older than the purge horizon (the time before which
+ * tombstones may have been purged). An epoch that the node has just learned may have moved the
  * horizon past the mutations. */
 bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us);
 /* Returns the time in microseconds from which the age of these view updates counts, or 0 for now.

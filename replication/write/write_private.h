@@ -27,7 +27,7 @@ struct ring_range;
 #define REPLI_WRITE_MESSAGE_MAX (256u * 1024u)
 #define REPLI_WRITE_OP_COST 1536u /* admission cost of an op in addition to its mutations */
 
-/* The coordinator's state for a write. */
+/* The state of a write to one replica. */
 
 enum repli_slot_state {
     REPLI_SLOT_IDLE, /* alive at planning time; nothing sent yet */
@@ -37,6 +37,7 @@ enum repli_slot_state {
     REPLI_SLOT_FAILED, /* the replica returned an error */
     REPLI_SLOT_LOST,   /* the replica timed out or was unreachable */
 };
+/* The state of the hint for one replica. `REPLI_HINT_LOST` means that storing it failed. */
 enum repli_slot_hint { REPLI_HINT_NONE, REPLI_HINT_PENDING, REPLI_HINT_STORED, REPLI_HINT_LOST };
 
 #define REPLI_SCOPE_NONE UINT16_MAX
@@ -51,9 +52,9 @@ struct repli_slot {
      * first is used. While the range moves, the first is among the old replicas and the second
      * among the new. */
     uint16_t scopes[2];
-    uint8_t state, hint;
-    int rc; /* the error, if the state is FAILED */
-    bool self;
+    uint8_t state, hint;     /* enum repli_slot_state; enum repli_slot_hint */
+    int rc;                  /* the error, if the state is FAILED */
+    bool self;               /* the replica is this node */
     bool held;               /* the response waits for this replica's hint */
     bool failed_permanently; /* FAILED with an error that a retry cannot fix */
 };
@@ -77,7 +78,7 @@ struct repli_replica_batch {
     struct repli_segment *segments, *last_segment;
     size_t size;
     /* Set by planning. */
-    struct base_slice body;
+    struct base_slice body;    /* the encoded mutations */
     struct base_slice message; /* `body`, preceded by the batch header for REPLI_LOG_REPLICAS */
     struct base_shared *bytes; /* buffer that holds both; NULL if it is the caller's */
     size_t mutation_count;
@@ -85,7 +86,7 @@ struct repli_replica_batch {
     struct repli_scope *scopes;
     uint16_t slot_count, scope_count;
     uint16_t side_scopes; /* scopes of the current replicas; as many follow for the new ones */
-    bool durable, met;
+    bool durable, met;    /* some keyspace has durable_writes; the consistency level is met */
     struct repli_deferred *kept; /* batchlog entry while the local write is in flight */
 };
 
@@ -95,7 +96,7 @@ struct repli_batch_endpoint {
     struct repli_call call;
     struct repli_batch *batch;
     struct base_uuid host_id;
-    bool self, kept;
+    bool self, kept; /* it is this node; it has stored the batch */
 };
 #define REPLI_BATCH_TRIES_MAX 6
 struct repli_batch {
@@ -106,6 +107,8 @@ struct repli_batch {
     struct base_uuid tried[REPLI_BATCH_TRIES_MAX]; /* every endpoint tried so far */
     size_t tried_count, in_flight;
     uint64_t deadline_ns;
+    /* `starting`: the first requests are still being sent. `pending`: repli_batch_store() returned
+     * PENDING, so `done` will be called. */
     bool starting, pending;
     bool unsure;     /* it is unknown whether some endpoint stored the batch */
     bool overloaded; /* some endpoint returned OVERLOADED */
@@ -131,8 +134,10 @@ struct repli_write_op {
     struct repli_timer timer;
     uint64_t started_ns, deadline_ns, epoch;
     int64_t deferred_us; /* argument of repli_write_replay(); 0 for any other write */
-    size_t admitted;
+    size_t admitted;     /* admission cost, which is released when the op is freed */
     struct repli_replica_batch *units, **units_end;
+    /* `unmet` counts the units that have not met the consistency level. `partition_count` stops at
+     * 2. */
     size_t unit_count, unmet, partition_count;
     size_t pending; /* references: RPCs, store operations, hints, batchlog write, active callers */
     size_t holds;   /* hints that the response waits for */
@@ -145,7 +150,7 @@ struct repli_write_op {
     bool is_local;       /* this node is the only replica of all mutations */
     bool untimed;        /* an operation in flight has no timer of its own */
     bool outdated;       /* a replica reported that ownership has changed since planning */
-    bool is_delayed; /* nothing is sent; it is planned again after repli_gossip_allows_writes */
+    bool is_delayed; /* nothing is sent until this node has caught up after its start */
     bool dropped;    /* replanned, and replaced by another op */
     bool again;      /* this op replaces a dropped one */
     enum repli_log log;
@@ -174,7 +179,8 @@ int repli_write_failure(const struct repli_replica_batch *unit);
 const struct repli_replica_batch *repli_write_unsettled(const struct repli_write_op *op);
 
 /* Returns whether a deferred mutation was accepted before the table's last TRUNCATE. The store
- * would discard a stamped one anyway; it cannot recognize one from an older version. */
+ * would discard one that carries its epoch anyway; it cannot recognize one from an older
+ * version. */
 bool repli_is_truncated(const struct base_table *table, const struct base_mutation *m);
 /* Reads the next mutation from `in` that may still be written at `now_s`, given that it was
  * deferred at `created_us`. Sets *m to the decoded mutation and *out to its bytes. Skips mutations
@@ -217,14 +223,16 @@ void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
 
 struct repli_replica_op;
 struct repli_writes {
-    struct repli_write_op *ops, *free_ops;
-    struct repli_timer drain;  /* armed while the node drains with writes in flight */
+    struct repli_write_op *ops, *free_ops; /* ops in progress; cached ops for reuse */
+    struct repli_timer drain;              /* armed while the node drains with writes in flight */
     struct repli_timer replan; /* armed when an outdated op may be ready for replanning */
-    uint64_t drained_ns;
-    uint64_t confirmed_until_ns; /* until then, view updates need no date (deferred_mutations.c) */
+    uint64_t drained_ns;       /* when the drain began */
+    /* Until this time the node counts as up to date, so view updates are not backdated
+     * (deferred_mutations.c). */
+    uint64_t confirmed_until_ns;
     struct repli_notification
         *notifications; /* pending BATCH_DONE notifications, one per endpoint (logged_batch.c) */
-    struct repli_timer notify_done;
+    struct repli_timer notify_done; /* sends the queued notifications */
     size_t free_op_count;
     struct repli_replica_op *free_replica_ops;
     size_t free_replica_op_count;

@@ -38,17 +38,17 @@ enum language { NO_LANGUAGE, CQL, SQL };
 
 /* A nodetool command or statement request, from its arrival until its response is sent. */
 struct command {
-    struct net_task response_task;
+    struct net_task response_task; /* posted to the event loop to send the response */
     struct serveri_api *api;
     struct net_http_request *request;
     struct serveri_sender sender;
-    char name[64];
+    char name[64]; /* the request path after /api/v1/ */
     enum language language;
-    char args_text[4096];
+    char args_text[4096]; /* storage for the strings in `args` */
     const char *args[ARGS_MAX];
     size_t arg_count;
     bool is_post, is_long;
-    int rc;
+    int rc; /* the outcome: `json` is the response if this is BASE_OK, otherwise `err` */
     struct base_buf json;
     struct base_err err;
     struct command *next;
@@ -63,7 +63,7 @@ struct serveri_api {
     pthread_mutex_t lock;         /* protects the fields below */
     size_t worker_count, waiting; /* started workers; idle workers */
     size_t long_running;          /* long commands now running (invariant 3) */
-    pthread_cond_t changed;
+    pthread_cond_t changed;       /* signalled when a command is queued or the API stops */
     struct command *queue, **queue_end;
     size_t queued;
     atomic_bool stopping; /* written under the lock */
@@ -175,6 +175,8 @@ static int start_worker(struct serveri_api *api)
     return errnum;
 }
 
+/* Queues the command, and starts another worker if too few are idle. Fails if the node is stopping,
+ * the queue is full, or there is no worker and none can be started. */
 static int queue_command(struct serveri_api *api, struct command *command, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -225,7 +227,8 @@ static int split_args(struct command *command, struct base_slice text, struct ba
     return BASE_OK;
 }
 
-/* Continues run_command() once the sender's rights are current. */
+/* Continues run_command() once the sender's rights are current. Authorizes the command, then
+ * forwards it to another member or queues it for a worker. */
 static void dispatch_command(struct nodei_role_wait *wait)
 {
     struct command *command = BASE_CONTAINER(wait, struct command, sender.wait);
@@ -259,6 +262,8 @@ static void dispatch_command(struct nodei_role_wait *wait)
     }
 }
 
+/* Creates the command `name` and authenticates its sender. dispatch_command() continues from
+ * there. */
 static void run_command(struct serveri_api *api, struct net_http_request *request,
                         struct base_slice name)
 {
@@ -314,8 +319,8 @@ static bool handle_without_worker(struct serveri_api *api, struct net_http_reque
 }
 
 /* Handles the health checks. /healthz succeeds if the store accepts writes. /readyz (`ready` is
- * true) succeeds if this node is a member of its cluster, none of its degraded states makes it
- * unready, and its peers have marked it UP. */
+ * true) succeeds if this node is a member of its cluster, none of its reported health problems
+ * (base/health/degraded.h) makes it unready, and its peers have marked it UP. */
 static void respond_to_health(struct serveri_api *api, struct net_http_request *request, bool ready)
 {
     struct base_err err = {0};

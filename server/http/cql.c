@@ -26,9 +26,9 @@ struct request {
     struct base_buf text, values; /* query text; serialized bound values */
     struct node_session *session;
     struct node_query *query;
-    struct cql_value *items;
+    struct cql_value *items; /* one per bind marker; the bytes are in `values` */
     size_t item_count;
-    struct base_slice values_json;
+    struct base_slice values_json; /* the unparsed "values" array of the body, or empty */
     struct node_query_options options;
     struct nodei_query_client client;
 };
@@ -38,6 +38,8 @@ static int fail(struct base_err *err, const char *what)
     return base_err_set(err, BASE_E_INVALID, "invalid \"%s\" in the request body", what);
 }
 
+/* Unescapes the current JSON string value into `out`. `what` is the field's name for error
+ * messages. */
 static int get_text(const struct base_json_walk *walk, const char *what, struct base_buf *out,
                     struct base_err *err)
 {
@@ -126,6 +128,8 @@ static int take_trace(struct request *r, const struct base_json_walk *walk, stru
     return r->client.traced || walk->first.kind == BASE_JSON_FALSE ? BASE_OK : fail(err, "trace");
 }
 
+/* Parses the JSON request body into `r`. The bound values are converted later, once their types are
+ * known. */
 static int read_body(struct request *r, struct base_slice body, struct base_err *err)
 {
     struct base_json_walk walk;

@@ -25,12 +25,13 @@ enum { FORWARDS_MAX = 64, RESPONSE_SIZE_MAX = 64 << 20, URL_SIZE_MAX = 16384 };
  * read-only command is quick. */
 enum { CHANGE_TIMEOUT_MS = 3600 * 1000, READ_TIMEOUT_MS = 10 * 1000 };
 
+/* A forwarded request that is in flight. */
 struct forward {
-    struct net_http_call call;
+    struct net_http_call call; /* the outgoing request to the member */
     struct serveri_forwards *owner;
-    struct net_http_request *request;
+    struct net_http_request *request; /* the client's request, which gets the member's response */
     struct base_buf url;
-    char token[NET_CREDENTIAL_LEN_MAX + 1];
+    char token[NET_CREDENTIAL_LEN_MAX + 1]; /* the bearer token sent to the member */
     struct forward *next, **prev;
 };
 
@@ -84,6 +85,7 @@ static int put_url(struct forward *f, const struct ring_member *member, const ch
     return rc == BASE_OK ? base_buf_put_u8(&f->url, 0) : rc;
 }
 
+/* Sets the call's bearer token to this node's credential for the member at `address`. */
 static int put_token(struct forward *f, const char *address, struct base_err *err)
 {
     struct nodei_cluster *cluster = f->owner->cluster;
@@ -100,6 +102,7 @@ static int put_token(struct forward *f, const char *address, struct base_err *er
     return rc;
 }
 
+/* Sends the command to `member`. On success, call_done() later relays the response. */
 static int start(struct serveri_forwards *forwards, struct net_http_request *request,
                  const struct ring_member *member, const char *command, struct base_err *err)
 {
@@ -172,6 +175,7 @@ static int find_member(struct serveri_forwards *forwards, struct base_slice name
                                      forwards->cluster->address);
 }
 
+/* Returns true if the request's ?host_id= names a node other than this one (invariant 4). */
 static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_http_request *request)
 {
     struct base_slice wanted = net_http_param(request, "host_id");

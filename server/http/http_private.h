@@ -20,7 +20,7 @@ struct serveri_sender {
     bool has_secret; /* presented the node's token or the cluster secret */
     /* the session's principal; the caller releases this reference */
     struct nodei_principal *principal;
-    struct nodei_role_wait wait;
+    struct nodei_role_wait wait; /* used while the principal's role is read again */
 };
 /* Checks rights like nodei_principal_check(), but rejects an anonymous sender with
  * BASE_E_UNAUTHORIZED. Any thread may call it. */
@@ -35,7 +35,7 @@ struct serveri_logins *serveri_logins_new(struct nodei_cluster *cluster);
 void serveri_logins_stop(struct serveri_logins *logins);
 void serveri_logins_free(struct serveri_logins *logins);
 /* Fills the zeroed `sender` from the request's bearer token, and reports an unknown token as a
- * failed login. Calls `done` with `&asker->wait`, now or later, when its rights are current. */
+ * failed login. Calls `done` with `&sender->wait`, now or later, when its rights are current. */
 void serveri_logins_identify(struct serveri_logins *logins, const struct net_http_request *request,
                              struct serveri_sender *sender,
                              void (*done)(struct nodei_role_wait *wait));

@@ -36,11 +36,13 @@ struct session {
 struct serveri_logins {
     struct nodei_cluster *cluster;
     struct session sessions[SESSIONS_MAX];
-    struct net_timer sweep; /* ends unused sessions, so that their roles are no longer read */
-    size_t in_flight;
-    bool stopping; /* new logins are rejected; pending ones end when replication stops */
+    /* ends expired sessions, so that the node stops refreshing their roles */
+    struct net_timer sweep;
+    size_t in_flight; /* logins in progress */
+    bool stopping;    /* new logins are rejected; pending ones end when replication stops */
 };
 
+/* A POST login request whose password is being checked. */
 struct login {
     struct nodei_login login;
     struct serveri_logins *logins;
@@ -185,6 +187,8 @@ int serveri_sender_check(const struct serveri_sender *sender, enum nodei_rights 
 
 /* Responses. */
 
+/* Responds with the sender's role and rights as JSON, including the session token unless `token` is
+ * NULL. */
 static void respond_with_session(struct serveri_logins *logins, struct net_http_request *request,
                                  const struct serveri_sender *sender, const char *token)
 {
@@ -220,6 +224,7 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     base_buf_fini(&json);
 }
 
+/* A GET session request that waits until the sender's rights are current. */
 struct session_query {
     struct serveri_sender sender;
     struct serveri_logins *logins;

@@ -25,6 +25,8 @@ static bool ends_with(const char *name, size_t len, const char *end)
     return len > n && memcmp(name + len - n, end, n) == 0;
 }
 
+/* Appends one sample, preceded by HELP and TYPE lines if it starts a new family. The type is
+ * inferred from the suffix of the name. */
 static int put_metric(void *ctx, const char *name, const char *labels, double value)
 {
     static const char *const parts[] = {"_seconds_bucket", "_seconds_sum", "_seconds_count"};
@@ -49,7 +51,8 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
                                : base_buf_printf(&e->text, "%s %.17g\n", name, value);
 }
 
-/* Cassandra's metric names. */
+/* Cassandra's metric names. The table is sorted by `ringlet_name` for bsearch(). `by_value` is a
+ * sentinel that is compared by address. */
 
 static const char by_value[] = "";
 
@@ -117,6 +120,8 @@ static const char *labels_of(const char *labels)
     return NULL;
 }
 
+/* Appends one sample under Cassandra's name and labels, or nothing if Cassandra has no such
+ * metric. */
 static int put_cassandra(void *ctx, const char *ringlet_name, const char *labels, double value)
 {
     struct exposition *e = ctx;

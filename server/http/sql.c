@@ -34,11 +34,12 @@
 enum { POLL_MS = 100, TIME_MS_MAX = 60 * 1000, READ_SIZE = 64 << 10 };
 #define ROWS_MAX "10000"
 
+/* One request and the child process that runs it. */
 struct statements {
     struct base_arena arena;
     const char *query, *keyspace, *consistency; /* NULL if absent from the body */
     int input, output; /* our descriptors for the child's stdin and stdout, or -1 */
-    pid_t pid;
+    pid_t pid;         /* the child, or 0 if it was not started or has been reaped */
     const struct nodei_principal *principal;
 };
 
@@ -127,6 +128,8 @@ static int add_close_actions(posix_spawn_file_actions_t *files)
     return errnum;
 }
 
+/* Spawns `program` as `ringlet sql --safe` on the data directory `dir`, with s->input as its stdin
+ * and a pipe to s->output as its stdout. */
 static int start(struct statements *s, const char *program, const char *dir, struct base_err *err)
 {
     char *argv[16] = {"ringlet", "--json", "sql", "--safe", "--rows", ROWS_MAX};
@@ -227,6 +230,8 @@ static int check_exit_status(struct statements *s, struct base_err *err)
                         WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
 }
 
+/* Closes the descriptors, kills and reaps the child if that has not happened yet, and frees the
+ * request's memory. */
 static void finish(struct statements *s)
 {
     if (s->output >= 0)

@@ -108,6 +108,7 @@ static void count_out(struct serveri_native_conn *conn)
                           out->bytes.len + out->scratch.len + out->spill.len);
 }
 
+/* Removes the connection from the listener's list of connections to flush, if it is on it. */
 static void undirty(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;
@@ -123,6 +124,7 @@ static void undirty(struct serveri_native_conn *conn)
     conn->is_dirty = false;
 }
 
+/* Zeroes the connection's input buffers. */
 static void wipe_in(struct serveri_native_conn *conn)
 {
     const struct base_buf *bufs[] = {&conn->unread, &conn->in.assembly, &conn->in.plain};
@@ -192,6 +194,9 @@ void serveri_conn_borrow_out(struct serveri_native_conn *conn)
     conn->out.bytes.len_max = OUT_LEN_MAX;
 }
 
+/* Returns the fully written output buffer to the listener's pool if it is small and the pool is not
+ * full. Then frees the connection's remaining output buffers, unless requests are in progress and
+ * the output buffer is small. */
 static void return_out_buffer(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;

@@ -27,10 +27,13 @@ struct serveri_object_seen {
     struct base_slice keyspace, name; /* in events.arena */
     uint64_t hash;                    /* of the definition as clients see it */
 };
+/* A member as last reported. */
 struct serveri_member_seen {
     struct base_uuid host_id;
-    bool up, known, present; /* known: reported as NEW_NODE, or a member from the start */
-    struct repl_native native;
+    /* `known`: reported as NEW_NODE, or a member from the start. `present`: found in the ring
+     * during the current comparison. */
+    bool up, known, present;
+    struct repl_native native; /* the address and port at which it serves clients */
 };
 
 void serveri_events_init(struct serveri_native *native)
@@ -65,6 +68,7 @@ static bool has_registered_conn(const struct serveri_native *native)
     return false;
 }
 
+/* Sends the event to every connection that registered for its kind. */
 static void push(struct serveri_native *native, const struct cql_event *event)
 {
     struct base_buf body;
@@ -94,11 +98,12 @@ static int hash_table(const struct base_table *table, struct base_buf *text, uin
     return rc;
 }
 
+/* A list of the objects of one schema, under construction. */
 struct gather {
     struct base_arena arena;
     struct serveri_object_seen *things;
     size_t count;
-    struct base_buf text;
+    struct base_buf text; /* scratch space for the definition being hashed */
 };
 
 static int add_object(struct gather *g, char target, struct base_slice keyspace,
@@ -214,6 +219,8 @@ static bool has_schema_agreement(struct repl *repl, uint64_t epoch)
     return true;
 }
 
+/* Reports the differences from the last reported schema, subject to invariant 2, and records the
+ * new one. The first call only records it. */
 static void publish_schema_changes(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
@@ -300,6 +307,8 @@ static void push_departure(struct serveri_native *native, enum cql_event_kind ki
         push_node(native, kind, change, endpoint);
 }
 
+/* Compares one member with its last reported state and pushes DOWN, REMOVED_NODE, NEW_NODE and UP
+ * as needed. A changed client address is reported as a removal followed by a new node. */
 static void publish_member_change(struct serveri_native *native, const struct ring_member *member,
                                   const struct repl_peer_info *info)
 {

@@ -3,7 +3,9 @@
  *
  * There are two pools. SERVERI_POOL_REQUESTS covers incoming messages and requests that have no
  * response yet. SERVERI_POOL_RESPONSES covers results under construction and unwritten responses.
- * An address may use its share of each pool, and a connection half of that share.
+ * An address may use its share of each pool, and a connection half of that share. A connection that
+ * exceeds its own limit is `held_back`. One that needs other connections to release memory `waits`
+ * in the queue of its address.
  *
  * Invariants:
  *  1. The totals are exact. A connection's bytes count against its address and the node until it
@@ -14,7 +16,7 @@
  *  3. A waiting connection is not read, so the backlog stays in the client's socket. Capacity goes
  *     to the addresses round-robin, and within an address in FIFO order.
  *  4. A connection that holds and requests little never waits because of other connections. The
- *     limits can therefore be exceeded by MODEST bytes per connection, plus the size of one
+ *     limits can therefore be exceeded by EXEMPT_BYTES per connection, plus the size of one
  *     read. */
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -26,6 +28,8 @@ enum { SHARE_MIN = 128 << 10, EXEMPT_BYTES = 32 << 10 };
 
 /* Addresses. */
 
+/* Returns the limit in bytes for one address: `requested`, capped at `total`, or half of `total` if
+ * `requested` is 0. The result is at least SHARE_MIN. */
 static size_t share_of(size_t total, uint64_t requested)
 {
     size_t share = requested == 0 ? total / 2 : requested < total ? (size_t)requested : total;
@@ -145,12 +149,14 @@ static bool fits(const struct serveri_native_use *use, enum serveri_pool pool, s
     return use->held[pool] <= max && bytes <= max - use->held[pool];
 }
 
+/* Returns true if a message of `bytes` bytes fits within `max`, or if nothing else is admitted
+ * (invariant 2). */
 static bool admits(const struct serveri_native_use *use, size_t bytes, size_t max)
 {
     return bytes == 0 || use->admitted == 0 || fits(use, SERVERI_POOL_REQUESTS, bytes, max);
 }
 
-/* Returns true if the connection stays within MODEST after `bytes` more (invariant 4). */
+/* Returns true if the connection stays within EXEMPT_BYTES after `bytes` more (invariant 4). */
 static bool is_exempt(const struct serveri_native_conn *conn, enum serveri_pool pool, size_t bytes)
 {
     return fits(&conn->use, pool, bytes, EXEMPT_BYTES);

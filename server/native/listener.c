@@ -54,6 +54,7 @@ bool serveri_native_is_wanted(const struct node *node, bool is_daemon)
            (is_daemon || node->settings.serves_cql);
 }
 
+/* Returns true if clients on other machines could connect without authenticating. */
 static bool is_open_to_all(const struct node *node)
 {
     return !net_address_is_loopback(rpc_host(&node->settings)) && !nodei_auth_is_required(node);
@@ -92,6 +93,9 @@ uint64_t serveri_native_transfer_timeout(const struct serveri_native *native, si
     return native->wait_limit_ns + (uint64_t)bytes * 1000000000u / SLOWEST_RATE;
 }
 
+/* Returns true if the connection has exceeded the timeout for its handshake, for an incomplete
+ * message, for unwritten output or for closing, or has been idle for more than `idle_ns` (0 for no
+ * limit). */
 static bool is_stuck(const struct serveri_native_conn *c, uint64_t now, uint64_t idle_ns)
 {
     uint64_t last = c->read_ns > c->written_ns ? c->read_ns : c->written_ns;
@@ -132,6 +136,7 @@ static void on_resume_timer(struct net_timer *timer)
     serveri_limits_resume(BASE_CONTAINER(timer, struct serveri_native, again));
 }
 
+/* Writes the output of all connections that produced some in this loop iteration. */
 static void on_flush(struct net_hook *hook)
 {
     struct serveri_native *native = BASE_CONTAINER(hook, struct serveri_native, flush);

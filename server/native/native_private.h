@@ -42,14 +42,14 @@ struct serveri_prepared {
     TAILQ_ENTRY(serveri_prepared) lru_link;
     struct serveri_prepared_cache *cache; /* NULL if it is not cached */
     struct base_slice text, keyspace;     /* owned; the keyspace at PREPARE time */
-    uint64_t epoch;
+    uint64_t epoch;                       /* the schema epoch that it was prepared at */
     /* The next three are released once the schema has changed and no request uses the entry. */
     struct base_arena arena;    /* holds the syntax tree and `prepared` */
     struct base_schema *schema; /* the snapshot that it was prepared against */
     struct cql_prepared *prepared;
-    size_t size_bytes;
-    bool outdated; /* the schema has changed since `epoch` */
-    bool is_void;  /* its tables have changed, so clients must prepare it again */
+    size_t size_bytes; /* memory counted against the cache's limit */
+    bool outdated;     /* the schema has changed since `epoch` */
+    bool is_void;      /* its tables have changed, so clients must prepare it again */
     /* A client that prepared it earlier may have stale result columns or bind marker types. */
     bool columns_moved, binds_moved;
 };
@@ -110,10 +110,11 @@ struct serveri_native_request {
     /* the connection's list; `next` also links the free list */
     struct serveri_native_request *prev, *next;
     struct serveri_native_conn *conn;
-    int16_t stream;
+    int16_t stream; /* the protocol's stream id, echoed in the response */
     uint8_t opcode;
-    unsigned tries;
-    size_t counted, response_counted;   /* bytes charged to the two pools */
+    unsigned tries; /* retries after a concurrent schema change */
+    /* bytes charged to the request pool and to the response pool */
+    size_t counted, response_counted;
     size_t arena_at_start;              /* size of `arena` before execution */
     struct base_buf body;               /* a copy, as the receive buffer is shared */
     struct base_arena arena;            /* for parsing and execution */
@@ -136,17 +137,20 @@ struct serveri_native_request {
     struct serveri_prepared *entry;          /* EXECUTE */
     struct serveri_prepared **batch_entries; /* BATCH: per statement, NULL for text */
     struct cql_batch_item *batch_items;
-    bool away; /* running on the offload thread */
-    /* `capacity` is the size in bytes that the arena may reach while a batch is prepared. `is_only_request` is
-     * set if the client's address has no other request admitted, so that a retry would get no
-     * more. */
+    /* running on the offload thread, which handles long requests outside the event loop */
+    bool away;
+    /* `capacity` is the size in bytes that the arena may reach while a batch is prepared.
+     * `is_only_request` is set if the client's address has no other request admitted, so that a
+     * retry would not get more capacity. */
     size_t capacity;
     bool is_only_request;
 };
 
-/* Memory accounting and backpressure (limits.c). */
+/* Memory accounting and backpressure (limits.c). Memory is charged to two pools: one for incoming
+ * messages and requests in progress, and one for results and unwritten responses. */
 
 enum serveri_pool { SERVERI_POOL_REQUESTS, SERVERI_POOL_RESPONSES, SERVERI_POOLS };
+/* The usage of one connection, one client address, or the whole node. */
 struct serveri_native_use {
     size_t held[SERVERI_POOLS]; /* bytes */
     size_t admitted;            /* requests, plus incoming messages that have a reservation */
@@ -156,8 +160,8 @@ struct serveri_native_address {
     struct base_hash_entry by_text;
     TAILQ_ENTRY(serveri_native_address) waiting_link;
     TAILQ_HEAD(, serveri_native_conn) waiting; /* FIFO of waiting connections */
-    char text[80];
-    size_t refs, connections;
+    char text[80];                             /* the client's IP address */
+    size_t refs, connections; /* `refs` also counts closed connections that are not freed yet */
     struct serveri_native_use use;
     bool queued; /* it is in the queue of waiting addresses */
 };
@@ -165,6 +169,7 @@ struct serveri_native_limits {
     struct base_hash_table addresses;                /* by `text` */
     size_t max[SERVERI_POOLS], share[SERVERI_POOLS]; /* bytes for the node; for one address */
     struct serveri_native_use use;
+    /* addresses with waiting connections, served round-robin */
     TAILQ_HEAD(, serveri_native_address) waiting;
     size_t waiting_addresses, waiting_conns;
 };
@@ -213,11 +218,11 @@ void serveri_limits_resume_soon(struct serveri_native *native);
  * the waiting connections. */
 void serveri_limits_recheck(struct serveri_native_conn *conn);
 
-/* Connections. */
+/* Connections. The stage is a connection's progress through the handshake. */
 
 enum serveri_native_stage {
-    SERVERI_NATIVE_NEW,
-    SERVERI_NATIVE_AUTHENTICATING,
+    SERVERI_NATIVE_NEW,            /* expects STARTUP */
+    SERVERI_NATIVE_AUTHENTICATING, /* expects AUTH_RESPONSE, or its login is in progress */
     SERVERI_NATIVE_READY
 };
 
@@ -231,12 +236,13 @@ struct serveri_native_conn {
     enum serveri_native_stage stage;
     uint8_t version;    /* 0 before the first message */
     uint8_t registered; /* one bit per event kind */
-    /* A connection that is `closing` is no longer read, and is closed once its responses are
-     * written. One that is `dead` has been closed. */
+    /* `is_dirty`: the connection is on the listener's `dirty` list, to be flushed. `dead`: its
+     * socket has been closed. `closing`: it is no longer read, and is closed once its responses are
+     * written. */
     bool is_dirty, dead, closing;
-    uint16_t port;
-    struct nodei_client client;
-    struct nodei_reader reader;
+    uint16_t port;              /* the client's port */
+    struct nodei_client client; /* session state: keyspace, principal and address */
+    struct nodei_reader reader; /* its handle for read admission (node/cluster/read_admission.h) */
     struct cql_wire_in in;
     struct cql_wire_out out;
     size_t sent;        /* bytes of out.bytes already written */
@@ -256,7 +262,8 @@ struct serveri_native_conn {
     /* Paused until the client reads its responses, its requests end, or its role has been read. */
     bool held_back;
     bool throws_on_overload; /* STARTUP option: return OVERLOADED instead of waiting */
-    /* partial_since_ns is 0 unless a message is incomplete. */
+    /* When the connection was opened, when the current incomplete message began to arrive (0 if
+     * there is none), and when the socket was last read and last written. */
     uint64_t opened_ns, partial_since_ns, read_ns, written_ns;
     /* `written_total` counts all bytes written. It must reach `due_total` by `due_ns`, or the
      * client is disconnected as too slow. `due_ns` is 0 if no output is pending. */
@@ -314,6 +321,7 @@ void serveri_conn_ready(struct net_stream *stream, int events);
 enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn);
 /* Processes the buffered messages and resumes reading. */
 void serveri_conn_resume(struct serveri_native_conn *conn);
+/* Queues an OVERLOADED error that reports the current memory usage. */
 void serveri_conn_refuse_overloaded(struct serveri_native_conn *conn, int16_t stream);
 /* Sets the maximum message size from the settings and the connection's stage. */
 void serveri_conn_limit_messages(struct serveri_native_conn *conn);
@@ -336,32 +344,37 @@ void serveri_request_end(struct serveri_native_request *r);
 /* Sets r->keyspace to the keyspace in the request's options, or else to a copy of the session's, so
  * that a later USE does not affect the request. */
 BASE_MUST int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err);
-/* prepare.c */
+/* Handles a PREPARE message and sends the response, now or later (prepare.c). */
 void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_message *m);
 /* response.c */
 /* Queues the result or the error of r->exec. */
 void serveri_request_respond(struct serveri_native_request *r);
+/* Queues the protocol error that corresponds to `rc`. `err` and `outcome` supply its details and
+ * may be NULL. */
 void serveri_request_respond_error(struct serveri_native_request *r, int rc,
                                    const struct base_err *err, const struct cql_outcome *outcome);
+/* Queues an UNPREPARED error, which makes the client prepare the statement `id` again. */
 void serveri_request_respond_unprepared(struct serveri_native_request *r, struct base_slice id);
 /* Cancels those requests of a closed connection that can be cancelled. */
 void serveri_requests_abandon(struct serveri_native_conn *conn);
+/* Frees the requests on the listener's free list. */
 void serveri_request_pool_free(struct serveri_native *native);
 
 /* The listener. */
 
 struct serveri_member_seen; /* events.c */
 struct serveri_object_seen;
+/* The schema and members as they were last reported to registered clients. */
 struct serveri_native_events {
     uint64_t schema_epoch;
     struct serveri_object_seen *things; /* schema objects as last reported, sorted */
     size_t thing_count;
-    struct base_arena arena;
+    struct base_arena arena;             /* holds the schema objects */
     struct serveri_member_seen *members; /* identified by host id */
     size_t member_count, member_cap;
-    struct net_timer timer;
+    struct net_timer timer;    /* polls for schema agreement */
     uint64_t waiting_since_ns; /* start of the wait for schema agreement, or 0 */
-    bool primed;
+    bool primed;               /* a state has been recorded to compare against */
 };
 void serveri_events_init(struct serveri_native *native);
 void serveri_events_fini(struct serveri_native *native);
@@ -377,18 +390,18 @@ struct serveri_native {
     size_t conn_count;
     size_t orphans; /* closed connections that are still referenced */
     bool closed;
-    struct serveri_native_conn *dirty, **dirty_end;
-    struct net_hook flush;
-    struct net_timer again; /* resumes waiting connections */
-    struct net_timer sweep;
+    struct serveri_native_conn *dirty, **dirty_end; /* connections with output to flush */
+    struct net_hook flush;   /* flushes them at the end of the loop iteration */
+    struct net_timer again;  /* resumes waiting connections */
+    struct net_timer sweep;  /* periodically closes connections that have timed out */
     uint64_t iteration_ns;   /* start of a loop iteration */
     size_t iteration_work;   /* work spent on long messages in it */
     uint64_t wait_limit_ns;  /* base timeout of serveri_native_transfer_timeout() */
     struct base_buf receive; /* shared; lent to the connection being read */
-    struct base_buf spare_assembly, spare_plain;
-    struct base_buf spare_out[64];
+    struct base_buf spare_assembly, spare_plain; /* decoder buffers, lent like `receive` */
+    struct base_buf spare_out[64];               /* pool of output buffers */
     size_t spare_out_count;
-    struct serveri_native_request *spare_requests;
+    struct serveri_native_request *spare_requests; /* free list */
     size_t spare_request_count;
     struct serveri_native_limits limits;
     struct serveri_prepared_cache prepared;

@@ -1,10 +1,12 @@
-/* The PREPARE message. A short statement is prepared on the loop, a long one on the offload
- * thread. */
+/* The PREPARE message. A short statement is prepared on the event loop. A long one is prepared on
+ * the offload thread (node/cluster/offload.h), so that it does not delay other clients. */
 #include "cql/exec.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "server/native/native_private.h"
 
+/* Caches the statement `made` and sends the PREPARED result, or sends the error if `rc` is not
+ * BASE_OK. Consumes the reference to `made`. */
 static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, int rc,
                              struct serveri_prepared *made, const struct base_err *err)
 {
@@ -60,6 +62,8 @@ static void finish_offloaded_prepare(struct nodei_long_job *job)
     serveri_request_end(r);
 }
 
+/* Decodes a long PREPARE and submits it to the offload thread. The request is ended once it has
+ * been responded to. */
 static void prepare_long(struct serveri_native_request *r)
 {
     struct cql_prepare_request request;

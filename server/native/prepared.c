@@ -148,6 +148,7 @@ static bool needs_keyspace(const struct cql_statement *statement)
     return false;
 }
 
+/* Computes p->id (invariant 1). */
 static int make_id(struct serveri_prepared *p, const struct cql_statement *statement)
 {
     struct base_buf buf;
@@ -199,6 +200,8 @@ int serveri_put_table_fingerprint(struct base_buf *buf, const struct base_table 
     return rc == BASE_OK ? base_buf_put(buf, numbers, sizeof numbers) : rc;
 }
 
+/* Computes p->definition_id, a digest of the definitions of the tables that the statement uses
+ * (invariant 3). */
 static int make_definition(struct serveri_prepared *p, const struct cql_statement *statement)
 {
     const struct cql_statement *s = has_parts(statement) ? statement->modify.statements : statement;
@@ -217,6 +220,8 @@ static int make_definition(struct serveri_prepared *p, const struct cql_statemen
     return rc;
 }
 
+/* Parses and prepares `text` against the current schema, and computes the entry's digests and
+ * size. */
 static int fill_prepared(struct serveri_prepared *p, struct node *node, struct base_slice text,
                          struct base_slice keyspace, struct base_err *err)
 {
@@ -323,6 +328,8 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
 
 /* Metadata known to a connection. */
 
+/* Returns a key that identifies the statement together with its current result and bind marker
+ * metadata. */
 static uint64_t known_key(const struct serveri_prepared *p)
 {
     return base_get_le64(p->id) ^ base_get_le64(p->metadata_id) ^ base_get_le64(p->binds_id + 8);

@@ -94,6 +94,7 @@ static bool is_work_budget_spent(struct serveri_native *native)
     return native->iteration_work >= ITERATION_WORK;
 }
 
+/* Passes one decoded message to the handshake or request handler. */
 static void take_message(struct serveri_native_conn *conn, struct cql_message *m)
 {
     if (!conn->in.version && !take_version(conn, m))
@@ -165,6 +166,8 @@ static size_t need_of(const struct serveri_native_conn *conn, struct base_slice 
     return (incoming > rest.len ? incoming : rest.len) + SERVERI_REQUEST_COST;
 }
 
+/* Checks whether the connection may take a message that needs `need` bytes, given its unwritten
+ * output, its requests in progress and the memory limits. */
 static enum serveri_capacity check_capacity(const struct serveri_native_conn *conn, size_t need)
 {
     bool waited = conn->waits || conn->held_back;
@@ -201,6 +204,7 @@ static bool has_more(const struct serveri_native_conn *conn)
            (!conn->in.partial && conn->in.assembly_at < conn->in.assembly.len);
 }
 
+/* Pauses the connection until the next loop iteration (invariant 2). */
 static void yield_to_others(struct serveri_native_conn *conn)
 {
     conn->need = 0;
@@ -238,8 +242,9 @@ static void resume_after_role(struct nodei_role_wait *wait)
     serveri_conn_release(conn);
 }
 
-/* Returns true, and makes the connection wait, if its role must be read again first. All messages
- * that are pending had arrived by the time of the last read from the socket. */
+/* Returns true, and makes the connection wait, if the cached rights of its role must be refreshed
+ * first. They have to be current as of the last read from the socket, by which time all pending
+ * messages had arrived. */
 static bool wait_for_role(struct serveri_native_conn *conn)
 {
     if (BASE_LIKELY(nodei_principal_is_current(conn->client.principal, conn->read_ns)))
@@ -452,6 +457,8 @@ static void consume(struct serveri_native_conn *conn, struct base_slice bytes, b
     serveri_conn_update_events(conn);
 }
 
+/* Reads once from the socket and processes the input, or pauses the connection if there is no
+ * capacity. */
 static void receive(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;

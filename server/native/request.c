@@ -1,5 +1,7 @@
 /* Execution of QUERY, EXECUTE and BATCH messages; PREPARE is passed on to prepare.c. Any number of
- * requests run concurrently, and responses are sent in order of completion.
+ * requests run concurrently, and responses are sent in order of completion. To bind a request is to
+ * resolve its statements against a schema snapshot. Ports are the callbacks through which the CQL
+ * executor reads and writes data.
  *
  * Invariants:
  *  1. A request owns its body, values and result. None of them points into the receive buffer.
@@ -10,8 +12,8 @@
  *     OVERLOADED before it is decoded. A result grows while there is capacity. After that, a page
  *     ends early and an unpaged result fails with OVERLOADED.
  *  5. A long request is parsed, prepared and evaluated on the offload thread
- *     (node/cluster/offload.h), with ports that defer the operations that need the loop. No other
- *     thread touches the request meanwhile.
+ *     (node/cluster/offload.h), with ports that defer the operations that need the event loop. No
+ *     other thread touches the request meanwhile.
  *  6. If the schema changed between binding and writing (STALE), nothing was written. The request
  *     is bound again and retried, up to TRIES_MAX times. */
 #include "server/native/native_private.h"
@@ -73,6 +75,7 @@ void serveri_request_pool_free(struct serveri_native *native)
     native->spare_request_count = 0;
 }
 
+/* Empties the buffer, and frees its memory if that exceeds KEEP_BYTES. */
 static void keep_or_free(struct base_buf *buf)
 {
     base_buf_reset(buf);
@@ -118,6 +121,7 @@ static void discard_done(struct nodei_long_job *job)
     free(BASE_CONTAINER(job, struct discarded, job));
 }
 
+/* Frees the arena's memory on the offload thread, or at once if that is not possible. */
 static void discard(struct serveri_native_conn *conn, struct base_arena *arena)
 {
     /* No job is submitted after the listener has closed. */
@@ -271,6 +275,8 @@ static int find_entries(struct serveri_native_request *r, struct base_slice *unp
     return BASE_OK;
 }
 
+/* Sets the error for a batch that has exceeded its memory capacity after `done` statements were
+ * prepared. */
 static int refuse_large(const struct serveri_native_request *r, size_t done, struct base_err *err)
 {
     size_t bytes = r->body.len + r->arena.size_bytes;
@@ -327,6 +333,8 @@ static bool may_grow(struct cql_exec *exec)
     return serveri_limits_can_respond(r->conn, 0);
 }
 
+/* Initializes r->exec from the request's options, and hands the result buffers over to it until
+ * unbind(). */
 static int fill_exec(struct serveri_native_request *r, struct base_err *err)
 {
     const struct cql_query_options *o = &r->options;
@@ -459,8 +467,9 @@ static void run_offloaded(struct nodei_long_job *job)
     away->rc = bind_and_start(away->r, &away->progress, &away->err);
 }
 
-/* Runs the deferred operation on the loop. Reads are only woken, so that the execution issues them
- * again. The first read, which the execution waits for, is woken last. */
+/* Performs the deferred operation on the event loop. Deferred reads are not performed here: their
+ * `ready` callbacks are invoked, which makes the executor issue them again through the real ports.
+ * The first read, which the executor waits for, is notified last. */
 static void run_deferred(struct away *away)
 {
     struct serveri_native_request *r = away->r;
@@ -490,6 +499,7 @@ static void run_deferred(struct away *away)
     }
 }
 
+/* Continues an offloaded request on the event loop, with the real ports restored. */
 static void finish_offloaded(struct nodei_long_job *job)
 {
     struct away *away = BASE_CONTAINER(job, struct away, job);

@@ -62,6 +62,8 @@ static struct cql_rows_options rows_options(const struct serveri_native_request 
     return options;
 }
 
+/* Fills `prefix` with the tracing id and the warnings that precede the result, and sets *flags to
+ * the matching header flags. */
 static int put_prefix(struct serveri_native_request *r, uint8_t *flags, struct cql_prefix *prefix)
 {
     const struct cql_exec *exec = &r->exec;
@@ -80,6 +82,8 @@ static int put_prefix(struct serveri_native_request *r, uint8_t *flags, struct c
     return BASE_OK;
 }
 
+/* Appends the RESULT message to the connection's output. A partly encoded message is discarded on
+ * failure. */
 static int put_response(struct serveri_native_request *r)
 {
     struct cql_wire_out *out = &r->conn->out;

@@ -50,6 +50,8 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
 
 /* STARTUP. */
 
+/* Enables the compression `name`, if there is one. If it is unsupported, sends an error and returns
+ * false. */
 static bool set_compression(struct serveri_native_conn *conn, const struct cql_message *m,
                             struct base_slice name)
 {
@@ -78,6 +80,7 @@ static bool version_is_supported(struct base_slice version)
            version.data[1] == '.';
 }
 
+/* Returns a heap copy of at most 128 bytes of `s`, or NULL if it is empty or memory is short. */
 static char *copy_short(struct base_slice s)
 {
     return s.data && s.len ? strndup((const char *)s.data, s.len < 128 ? s.len : 128) : NULL;
@@ -154,8 +157,8 @@ struct login {
     int16_t stream;
 };
 
-/* Ends the connection when its login ends. The authorizer rejects any further reads and writes of
- * the requests in progress. */
+/* Ends the connection when its principal becomes invalid, because the role was dropped or disabled.
+ * The authorizer rejects any further reads and writes of the requests in progress. */
 static void end_connection(void *ctx)
 {
     struct serveri_native_conn *conn = ctx;

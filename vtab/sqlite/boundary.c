@@ -1,4 +1,5 @@
-/* Transaction markers (boundary.h).
+/* Transaction markers (boundary.h). A marker is a lock on a private in-memory database, whose
+ * release shows that the SQL transaction has ended.
  *
  * A read lock is the usual marker: it needs no write permission and does not make the commit hook
  * fire. But SQLite keeps read locks across COMMIT while another statement is still running, so in
@@ -58,7 +59,8 @@ static bool load_image(sqlite3 *db)
            SQLITE_OK;
 }
 
-/* Returns false if the application has replaced the database with one of its own. */
+/* Increments the change counter in the database's header. Returns false if the application has
+ * replaced the database with one of its own. */
 static bool raise_change_counter(sqlite3 *db)
 {
     sqlite3_int64 size;

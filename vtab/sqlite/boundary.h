@@ -12,10 +12,12 @@
 
 /* One per connection. Zero-initialize it. */
 struct vtabi_marker {
-    bool is_set;
-    bool is_exact;    /* the lock is certain to disappear when the transaction ends */
-    int lock;         /* SQLITE_TXN_*, as it was when the marker was set */
-    bool has_image;   /* the database is held in a buffer, whose change counter we can raise */
+    bool is_set;   /* the other members describe a transaction */
+    bool is_exact; /* the lock is certain to disappear when the transaction ends */
+    int lock;      /* the lock on the private database when the marker was set (SQLITE_TXN_*) */
+    /* The private database is held in our own buffer, so we can increment the change counter in its
+     * header to detect a new transaction. */
+    bool has_image;
     unsigned version; /* the database's data version when the marker was set */
 };
 

@@ -3,10 +3,10 @@
  * with these collations, so that the comparisons that SQLite makes itself (terms of an OR, retested
  * terms, sorting, min() and max()) agree with the order of the keys.
  *
- * Text that is not a value of the type is placed as the planner places an operand: '1.5' sorts
- * between the varints 1 and 2, and 'abc' after all of them. Ties are broken by the bytes, which
- * makes the order total. SQLite orders operands that are not text, such as milliseconds for a
- * timestamp, by storage class, without calling a collation. */
+ * Text that is not a value of the type is ordered in the same way as an operand of a key lookup:
+ * '1.5' sorts between the varints 1 and 2, and 'abc' after all of them. Ties are broken by the
+ * bytes, which makes the order total. SQLite orders operands that are not text, such as
+ * milliseconds for a timestamp, by storage class, without calling a collation. */
 #include "vtab/sqlite/collation.h"
 
 #include "base/type/type.h"
@@ -16,7 +16,7 @@ SQLITE_EXTENSION_INIT3
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
     const struct base_type *type;
-    struct base_buf a, b;
+    struct base_buf a, b; /* scratch buffers for the two serialized operands */
 };
 
 /* Collation names by type, such as "ringlet_date". */
@@ -36,7 +36,9 @@ const char *vtabi_collation(const struct base_type *type)
     return vtabi_has_collation(type) ? names[type->kind] : "BINARY";
 }
 
-/* Returns the text's position among the type's values. `out` receives the nearest value. */
+/* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
+ * value of the type, BASE_OPERAND_BELOW if `out` holds the greatest value below it, and
+ * BASE_OPERAND_LOW or BASE_OPERAND_HIGH if it sorts before or after all values. */
 static enum base_operand place_text(const struct base_type *type, struct base_slice text,
                                     struct base_buf *out)
 {

@@ -6,6 +6,8 @@
 
 SQLITE_EXTENSION_INIT3
 
+/* Returns the next running statement after `statement`, or the first if that is NULL. Returns NULL
+ * at the end. */
 static sqlite3_stmt *next_running(sqlite3 *db, sqlite3_stmt *statement)
 {
     do
@@ -57,6 +59,7 @@ static bool skip_parenthesized(struct base_slice *text)
 
 /* Single-row INSERT. */
 
+/* Returns true if the token, without its quotes, equals `name`, ignoring case. */
 static bool token_names(struct base_slice token, const char *name)
 {
     if (token.len >= 2 && !vtabi_is_word_byte(token.data[0]))
@@ -80,7 +83,8 @@ static struct base_slice read_insert_target(struct base_slice *text)
     return token;
 }
 
-/* Accepts one VALUES tuple, or a SELECT that has no FROM clause and is not a compound. */
+/* Returns true if the source of an INSERT is one VALUES tuple, or a SELECT that has no FROM clause
+ * and is not a compound. */
 static bool yields_single_row(struct base_slice text)
 {
     bool in_values = false;
@@ -162,6 +166,8 @@ static bool is_same_name(struct base_slice a, struct base_slice b)
            sqlite3_strnicmp((const char *)a.data, (const char *)b.data, (int)a.len) == 0;
 }
 
+/* Returns true if the text may equate `column` with another column. Any USING or NATURAL join
+ * counts. */
 static bool joins_on(struct base_slice text, struct base_slice column)
 {
     struct base_slice left = {0};
@@ -206,6 +212,7 @@ static bool read_update_target(struct base_slice *text, const char *table)
     return false;
 }
 
+/* Returns true if the SET list at the start of `text` has `column` on the left of an assignment. */
 static bool assigns_column(struct base_slice text, const char *column)
 {
     bool on_left = true;
@@ -244,7 +251,7 @@ static bool starts_subquery(struct base_slice text)
            vtabi_token_is(token, "values") || vtabi_token_is(token, "(");
 }
 
-/* Returns true if the parenthesized list at the start of `text` has several elements. */
+/* Returns true if the list in `text`, which follows "(", has several elements. */
 static bool is_row_value(struct base_slice text)
 {
     while (text.len) {
@@ -276,6 +283,7 @@ static bool is_collated_row_value(struct base_slice text)
     return vtabi_token_is(vtabi_next_token(&text), "in") && (on_left || is_collated_subquery(text));
 }
 
+/* Returns the VTABI_COLLATED_* bits for the uses of COLLATE in `sql`, which may be NULL. */
 static unsigned find_collations(const char *sql)
 {
     unsigned found = 0;
@@ -311,6 +319,7 @@ static bool starts_row_value_in(struct base_slice text)
     return vtabi_token_is(vtabi_next_token(&text), "in");
 }
 
+/* Returns 1 if `sql` contains (a, b) IN ..., and 0 otherwise. */
 static unsigned find_row_value_in(const char *sql)
 {
     struct base_slice previous = {0};
@@ -340,8 +349,9 @@ static unsigned search_views_and_triggers(sqlite3 *db, const char *schema, searc
     return found;
 }
 
-/* A database file that the running statements have not locked is not searched: reading it could
- * wait for a lock or start a snapshot. */
+/* Searches the views and triggers of `temp` and of the databases in use. A database file that the
+ * running statements have not locked is not searched: reading it could wait for a lock or start a
+ * snapshot. */
 static unsigned search_schemas(sqlite3 *db, search_fn *search_text)
 {
     sqlite3_stmt *list = NULL;
@@ -358,6 +368,8 @@ static unsigned search_schemas(sqlite3 *db, search_fn *search_text)
     return found;
 }
 
+/* Combines the results of `search_text` for all running statements and, if `in_schema` is set, for
+ * the views and triggers. */
 static unsigned search_statements(sqlite3 *db, bool in_schema, search_fn *search_text)
 {
     unsigned found = 0;

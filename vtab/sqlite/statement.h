@@ -35,10 +35,12 @@ bool vtabi_is_in_set_list(sqlite3 *db, const char *table, const char *column);
 enum {
     VTABI_COLLATED_SUBQUERY = 1,  /* a IN (SELECT x COLLATE NOCASE ...) */
     VTABI_COLLATED_ROW_VALUE = 2, /* (a, b) IN (...) with COLLATE on either side */
-    VTABI_COLLATED_BINARY = 4,    /* COLLATE BINARY, which is reported as an ordinary column is */
+    /* an explicit COLLATE BINARY, which SQLite reports just like a column's default collation */
+    VTABI_COLLATED_BINARY = 4,
 };
-/* Returns the kinds of such uses that occur in the running statements. With `in_schema` it
- * also searches the views and triggers of the databases in use, which costs a query on each. */
+/* Returns the VTABI_COLLATED_* bits for the uses that occur in the running statements. If
+ * `in_schema` is set, it also searches the views and triggers of the databases in use, which costs
+ * a query on each. */
 unsigned vtabi_find_hidden_collations(sqlite3 *db, bool in_schema);
 
 /* Returns true if (a, b) IN (SELECT ...) occurs in a running statement, or in a view or trigger of

@@ -1,10 +1,12 @@
-/* Row images and key sets for UPDATE ... FROM (update_from.h). Both compare 128-bit digests, so
- * their size does not depend on the size of the values. */
+/* Row images and key sets for UPDATE ... FROM (update_from.h). A row image records the values that
+ * a scan returned for one row, and a key set the rows that a statement has updated. Both compare
+ * 128-bit digests, so their size does not depend on the size of the values. */
 #include "vtab/sqlite/update_from.h"
 
 #include "base/type/type.h"
 
-/* The first byte is never zero, which distinguishes a digest from an empty entry or slot. */
+/* Hashes the data and replaces the digest's first byte with `tag` + 1. That byte is never zero,
+ * which distinguishes a digest from an empty entry or slot. */
 static void make_digest(uint8_t tag, const void *data, size_t len, uint8_t out[BASE_DIGEST_LEN])
 {
     base_digest(data, len, out);
@@ -66,7 +68,8 @@ static int grow_set(struct vtabi_key_set *set)
     return BASE_OK;
 }
 
-/* Returns the slot of a key and column, which is added if necessary, or NULL without memory. */
+/* Returns the slot of a key and column, which is added if necessary. Returns NULL if memory is
+ * exhausted. */
 static struct vtabi_key_slot *claim_slot(struct vtabi_key_set *set, struct base_slice key,
                                          int column)
 {

@@ -14,15 +14,15 @@ struct base_sql_value;
  * declared column: the digest of the value, or zeros if SQLite did not fetch the column. It reaches
  * xUpdate through a hidden column. */
 enum { VTABI_IMAGE_ENTRY_LEN = BASE_DIGEST_LEN };
-/* Writes the entry for a value. */
+/* Writes the row image's entry for a value. */
 void vtabi_image_put(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN]);
 /* Returns true if the scan fetched the column and returned this value. An image that is too short
  * matches nothing. */
 bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value);
 
 struct vtabi_key_slot {
-    uint8_t digest[BASE_DIGEST_LEN];
-    uint64_t value;
+    uint8_t digest[BASE_DIGEST_LEN]; /* of the key and column */
+    uint64_t value;                  /* the caller's number; see vtabi_key_set_get_value() */
 };
 /* The keys of the rows or partitions that one statement has updated. Zero-initialize it. */
 struct vtabi_key_set {

@@ -22,7 +22,8 @@ void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out)
         break;
     case SQLITE_TEXT:
         out->kind = sqlite3_value_subtype(in) == SUBTYPE_JSON ? BASE_SQL_JSON : BASE_SQL_TEXT;
-        out->bytes.data = sqlite3_value_text(in); /* first, because it may change the length */
+        /* Fetch the text before its length, which the conversion may change. */
+        out->bytes.data = sqlite3_value_text(in);
         out->bytes.len = (size_t)sqlite3_value_bytes(in);
         break;
     case SQLITE_BLOB:

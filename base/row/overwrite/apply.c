@@ -1,4 +1,6 @@
-/* Applies the timestamp rule of overwrite.h to a mutation.
+/* Applies the timestamp rule of overwrite.h to a mutation: each timestamp is raised above the
+ * stored data that it overwrites. Replicas report that data in summaries, which are mutations with
+ * timestamps but no values.
  *
  * The mutation is processed from the outside in: partition, ranges, rows, collections, cells. Data
  * that one of the mutation's own tombstones shadows is dropped first. Everything that is left must
@@ -12,8 +14,8 @@ struct raise {
     const struct base_overwrite *rule;
     struct base_arena *arena;
     struct base_mutation stored; /* the merged summaries; its rows are consumed in order */
-    struct base_slice stored_ckey, stored_row;
-    bool overflowed; /* a value would have to be above INT64_MAX */
+    struct base_slice stored_ckey, stored_row; /* the summary row that was read last */
+    bool overflowed;                           /* a value would have to be above INT64_MAX */
 };
 
 static int64_t max_time(int64_t a, int64_t b)
@@ -21,6 +23,8 @@ static int64_t max_time(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
+/* What a timestamp belongs to: a live cell or row marker, a cell tombstone, or the tombstone of a
+ * partition, range, row or collection. */
 enum kind { KIND_VALUE, KIND_DEAD_CELL, KIND_DELETION };
 
 /* Returns the new timestamp of something that has `ts` and must win against `floor_us`. */
@@ -109,6 +113,7 @@ int64_t base_overwrite_find_drop_time(const struct base_table *table, uint32_t c
     return newest;
 }
 
+/* Returns whether the column was dropped and has not been added again. */
 static bool is_dropped(const struct base_table *table, uint32_t column)
 {
     for (size_t i = 0; table && i < table->dropped_count; i++)
@@ -117,6 +122,8 @@ static bool is_dropped(const struct base_table *table, uint32_t column)
     return false;
 }
 
+/* Appends the cells of `row` to `out`. Each is raised above `row_floor_us`, the tombstone and drop
+ * time of its column, and the cells of `stored` that it replaces. */
 static int raise_cells(struct raise *r, const struct base_row *row, const struct base_row *stored,
                        int64_t row_floor_us, struct base_row_builder *out)
 {
@@ -205,6 +212,7 @@ static struct base_slice find_stored_row(struct raise *r, struct base_slice ckey
     return base_slice_equal(r->stored_ckey, ckey) ? r->stored_row : (struct base_slice){0};
 }
 
+/* Appends a copy of `m` with all timestamps raised to `out`. */
 static int raise_mutation(struct raise *r, const struct base_mutation *m, struct base_buf *out)
 {
     struct base_reader in_ranges = m->ranges, in_rows = m->rows;
@@ -251,6 +259,7 @@ static bool decode_mutation(struct base_slice encoded, struct base_mutation *out
     return base_mutation_decode(&in, out) && base_reader_left(&in) == 0;
 }
 
+/* Merges the replicas' summaries into r->stored. */
 static int merge_summaries(struct raise *r)
 {
     struct base_mutation *all =

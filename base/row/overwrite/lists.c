@@ -1,4 +1,5 @@
-/* Moves new list elements past the stored ones (lists.h). */
+/* Moves the new elements of non-frozen lists past the stored ones (lists.h). An element's position
+ * is the timeuuid in its cell path. */
 #include "base/row/overwrite/lists.h"
 
 #include "base/arena.h"
@@ -116,6 +117,7 @@ static int compare_paths(const void *a, const void *b)
                               ((const struct base_cell *)b)->path);
 }
 
+/* Decodes the timeuuid that orders a list element. */
 static int get_position(const struct base_type *list, const struct base_cell *cell,
                         struct base_arena *arena, struct base_uuid *out)
 {
@@ -130,6 +132,7 @@ static int get_position(const struct base_type *list, const struct base_cell *ce
     return BASE_OK;
 }
 
+/* Replaces the cell's path with `position`, encoded in `arena`. */
 static int set_position(const struct base_type *list, struct base_cell *cell,
                         struct base_uuid position, struct base_arena *arena)
 {
@@ -168,6 +171,7 @@ static int place_at_end(const struct base_type *list, struct cells written, stru
     return rc;
 }
 
+/* Encodes a row with the header of `row` and the given cells, in `arena`. */
 static int encode_row(const struct base_row *row, struct cells cells, struct base_arena *arena,
                       struct base_slice *out)
 {

@@ -2,9 +2,10 @@
  *
  * An appended element gets its position from the coordinator's clock when the statement runs. That
  * is too early if another write commits first, or if an earlier writer's clock was ahead. The
- * summary therefore lists every position of each list that the write extends, and the new elements
- * are moved past them. An element whose position is stored already is an assignment by index, and
- * stays where it is. */
+ * summary (a replica's report of the stored data that a write overwrites; see overwrite.h)
+ * therefore lists every position of each list that the write extends, and the new elements are
+ * moved past them. An element whose position is stored already is an assignment by index, and stays
+ * where it is. */
 #ifndef BASE_ROW_OVERWRITE_LISTS_H
 #define BASE_ROW_OVERWRITE_LISTS_H
 
@@ -14,8 +15,9 @@
  * elements for it without replacing it as a whole. `written` may be empty. */
 bool basei_extends_list(const struct base_table *table, struct base_slice written, uint32_t column);
 
-/* Sets *out to a row for a footprint that extends the same lists as `written`. With `extends_all`
- * it extends every list of the table. A static row may be empty. Returns NOMEM or LIMIT. */
+/* Sets *out to a row for a footprint, the small stand-in for a write that replicas summarize. The
+ * row has one placeholder element in each list that `written` extends or, with `extends_all`, in
+ * every list of the table. A static row may be empty. Returns NOMEM or LIMIT. */
 BASE_MUST int basei_make_footprint_row(const struct base_table *table, struct base_slice written,
                                        bool extends_all, bool is_static, struct base_arena *arena,
                                        struct base_slice *out);

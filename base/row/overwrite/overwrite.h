@@ -58,6 +58,7 @@ enum base_overwrite_time {
     BASE_OVERWRITE_COMMIT_TIME,   /* the commit's: a transactional table */
     BASE_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
 };
+/* The inputs of base_overwrite_apply(). */
 struct base_overwrite {
     const struct base_table *table; /* NULL: lists and dropped columns are not considered */
     enum base_overwrite_time time;

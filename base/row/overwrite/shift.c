@@ -1,11 +1,12 @@
-/* A source that adds a constant to the timestamps of another source (base_overwrite_shift). */
+/* A source (partition iterator) that adds a constant to the timestamps of another source
+ * (base_overwrite_shift). */
 #include "base/row/overwrite/overwrite.h"
 
 struct shifted {
     struct base_source source;
     struct base_source *inner;
     uint64_t shift_us;
-    struct base_buf static_row, row;
+    struct base_buf static_row, row; /* shifted copies of the current static row and row */
 };
 
 static int64_t shift_time(const struct shifted *s, int64_t ts)

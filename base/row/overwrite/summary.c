@@ -1,4 +1,5 @@
-/* Finds the timestamps of the stored data that a mutation overwrites (overwrite.h). */
+/* Builds summaries (overwrite.h). A summary reports the timestamps of the stored data that a
+ * mutation overwrites. It is encoded as a mutation without values. */
 #include "base/arena.h"
 #include "base/row/overwrite/lists.h"
 #include "base/row/overwrite/overwrite.h"
@@ -134,8 +135,8 @@ int base_overwrite_find_times(struct base_source *source, int64_t *oldest, int64
 
 struct summary {
     const struct base_table *table;
-    bool extends_list;
-    int64_t since_us;
+    bool extends_list; /* the write appends or prepends to a list */
+    int64_t since_us;  /* older stored data is omitted */
     struct base_arena *arena;
     bool deletes_partition;
     /* the write's range deletions, with the newest stored timestamp in each */
@@ -152,6 +153,7 @@ struct summary {
     struct base_buf rows;   /* struct base_mutation_row_part */
 };
 
+/* Raises `*newest` to `ts`, unless `ts` is too old for the summary. */
 static void note_time(const struct summary *s, int64_t ts, struct base_deletion *newest)
 {
     if (ts >= s->since_us && ts > newest->ts)
@@ -198,6 +200,7 @@ static int strip_row(struct summary *s, struct base_slice encoded, struct base_s
     return more < 0 ? BASE_E_CORRUPT : rc;
 }
 
+/* Copies `key` into the arena. Returns LIMIT if the summary would exceed SUMMARY_LEN_MAX. */
 static int copy_key(struct summary *s, struct base_slice key, struct base_slice *out)
 {
     s->len += key.len;
@@ -213,6 +216,8 @@ static bool is_written(struct summary *s, struct base_slice ckey)
     return base_slice_equal(s->written_ckey, ckey);
 }
 
+/* Records a stored row, whose greatest timestamp is `newest_us`, in the write's range deletions
+ * that cover it. If the mutation also writes the row, adds its timestamps to the summary. */
 static int add_row(struct summary *s, const struct base_item *item, int64_t newest_us)
 {
     struct base_mutation_row_part part;
@@ -288,6 +293,7 @@ static int scan_partition(struct summary *s, struct base_source *stored, struct 
     return rc;
 }
 
+/* Fills s->deleted with the write's range deletions, initially without a timestamp. */
 static int list_deleted_ranges(struct summary *s)
 {
     s->deleted = base_arena_alloc(s->arena, (s->deleted_count + 1) * sizeof *s->deleted);
